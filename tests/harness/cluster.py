@@ -189,11 +189,17 @@ class Node:
             return stat.read().rsplit(")", 1)[1].split()[0]
 
     def resident_bytes(self):
+        return self._status_bytes("VmRSS")
+
+    def peak_resident_bytes(self):
+        return self._status_bytes("VmHWM")
+
+    def _status_bytes(self, field):
         with open(f"/proc/{self.process.pid}/status") as status:
             for line in status:
-                if line.startswith("VmRSS:"):
+                if line.startswith(field + ":"):
                     return int(line.split()[1]) * 1024
-        raise AssertionError("no VmRSS")
+        raise AssertionError(f"no {field}")
 
     def connect(self, timeout=10.0):
         connection = Connection(self.address, timeout * TIME_FACTOR, self.cluster.tls)

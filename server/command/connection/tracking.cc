@@ -144,14 +144,25 @@ void Tracking::changed(std::string_view key, uint64_t by) {
 }
 
 void Tracking::record_for_prefixes(std::string_view key, uint64_t by) {
-  for (const size_t length : prefix_tree_.matching_prefix_lengths(key)) {
+  // One entry may change a million keys, and each may have many prefixes.
+  constexpr size_t kChangedBytesMax = size_t{4} << 20;
+  const auto lengths = prefix_tree_.matching_prefix_lengths(key);
+  if (key.size() * lengths.size() > kChangedBytesMax) {
+    // A copy for each prefix could take all memory, so the clients of all get one message now.
+    Prefix all;
+    all.changed.emplace(key, by);
+    for (const size_t length : lengths) {
+      const auto& clients = prefixes_.find(key.substr(0, length))->second.clients;
+      all.clients.insert(clients.begin(), clients.end());
+    }
+    return broadcast(all);
+  }
+  for (const size_t length : lengths) {
     const auto at = prefixes_.find(key.substr(0, length));
     at->second.changed.insert_or_assign(std::string(key), by);
     changed_prefixes_.insert(at->first);
     changed_bytes_ += tracked_key_bytes(key, 0);
   }
-  // One entry may change a million keys, and each may have many prefixes.
-  constexpr size_t kChangedBytesMax = size_t{4} << 20;
   if (changed_bytes_ > kChangedBytesMax) broadcast();
 }
 

@@ -56,6 +56,19 @@ class Tracking(BesideRedis):
         self.assertEqual(connection.read(), [None] * 100)
         self.assertEqual(connection.read(), [b"invalidate", [b"first"]])
 
+    def test_a_long_key_is_not_copied_for_each_of_its_prefixes(self):
+        key = b"x" * (2 << 20)
+        connections = [self.enterContext(self.leader.connect(60)) for _ in range(100)]
+        for length, connection in enumerate(connections, 1):
+            connection.call("HELLO", "3")
+            self.assertEqual(connection.call("CLIENT", "TRACKING", "ON", "BCAST", "PREFIX", key[:length]), "OK")
+        before = self.leader.peak_resident_bytes()
+        self.assertEqual(self.leader.call("SET", key, "1", timeout=60), "OK")
+        for connection in connections:
+            self.assertTrue(connection.read() == [b"invalidate", [key]])
+        if TIME_FACTOR == 1:  # sanitizers keep freed memory
+            self.assertLess(self.leader.peak_resident_bytes() - before, 40 * len(key))
+
 
 if __name__ == "__main__":
     main()
