@@ -9,8 +9,8 @@ ATTACKS = (
     "app/arguments/subscribe/main",
     "app/size/set/thread",
     "app/connections/subscribe/follower",
-    "app/unread/get/proxy",
-    "app/receivers/subscribe/thread",
+    "app/unread/get/thread",
+    "app/receivers/prefixes/proxy",
     "stranger/key-updates/peer/leader",
     "stranger/unread-tls/standalone/follower",
 )
