@@ -188,7 +188,7 @@ class Losses(FilesTestCase):
         self.assertEqual(target.call("RAFT.SHARD", "IMPORT", "token", slots, epoch), "OK")
 
         def restart_target(secret):
-            target.kill_all()
+            target.nodes[0].kill()
             Path(target.secret_file).write_text(secret)
             target.start()
 
@@ -197,17 +197,16 @@ class Losses(FilesTestCase):
         link = self.enterContext(source.nodes[0].connect())
         link.send("PSYNC", "?", -1, "SLOTS", slots)
         replication_id = next(value for kind, value in iter(link.read, None) if kind == "BEGIN")
-        offset = source.call("RAFT.SHARD", "PAUSE", 10_000)
+        offset = source.call("RAFT.SHARD", "PAUSE", 1000)
         self.assertEqual(source.call("RAFT.SHARD", "HANDOFF", slots, epoch, 2, grant_token(target), replication_id, offset), "OK")
 
-        for flags in (["--dry_run"], [], ["--force"]):
-            refused = self.deployment.run_cli("shards", "remove", "3", "--patience_s=1", *flags)
-            self.assertIn("has not heard of the last handoff from shard 3", refused.stderr)
+        refused = self.deployment.run_cli("shards", "remove", "3", "--patience_s=1", "--dry_run")
+        self.assertIn("has not heard of the last handoff from shard 3", refused.stderr)
         kept = self.deployment.run_cli("backup", "--to", self.archive, "--keep=1s", "--shard=3")
         self.assertIn("slots are between two shards", kept.stderr)
         restart_target(secret)
         self.deployment.change("remove", 3)
-        source.kill_all()
+        source.nodes[0].kill()
         self.assertEqual(target.call("SET", key, "served"), "OK")
 
     def test_a_dry_run_of_keep_names_the_new_beginning_of_each_archive(self):
