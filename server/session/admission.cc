@@ -230,9 +230,6 @@ bool Admission::may_forward(const ClientState& client, const CommandSpec& spec,
                             size_t bytes) const {
   constexpr size_t kForwardedBytesMax = size_t{1} << 20;  // it shares a connection with heartbeats
   const raft::NodeId leader = replica_.consensus().leader();
-  // In a shard that has not joined, only the leader decides about such a change.
-  const ShardState& shard = replica_.state().shard();
-  if (changes_shared_state(spec) && shard.checks_slots() && !shard.shares_state()) return false;
   return is_write_for_all_nodes(spec) && bytes <= kForwardedBytesMax && !in_transaction(client) &&
          !client.forwarded && leader != 0 && leader != replica_.consensus().id() &&
          replica_.members().belongs() && !replica_.dataset().loading();
@@ -309,9 +306,8 @@ std::string transient_error(const CommandSpec& spec, std::string_view error) {
 }
 
 bool is_write_for_all_nodes(const CommandSpec& spec) {
-  return spec.operation == StateOperation::kChangeSettings ||  // what CONFIG SET becomes
-         ((spec.flags & kHiddenWrite) != 0 &&
-          std::string_view(spec.tips).contains("request_policy:all_nodes"));
+  return (spec.flags & kHiddenWrite) != 0 && !changes_shared_state(spec) &&
+         std::string_view(spec.tips).contains("request_policy:all_nodes");
 }
 
 bool is_in_subscriber_mode(const ClientState& client) {

@@ -98,8 +98,8 @@ class Admission {
 
 inline constexpr char kNoAuthError[] = "NOAUTH Authentication required.";
 
-// True for writes such as SCRIPT LOAD, ACL SETUSER and CONFIG SET. Cluster clients send them to
-// each node, as COMMAND INFO asks, and follow no redirect. So a follower forwards them.
+// True for SCRIPT LOAD and SCRIPT FLUSH. Cluster clients send them to each node, as COMMAND INFO
+// asks, and follow no redirect. So a follower forwards them to its leader.
 bool is_write_for_all_nodes(const CommandSpec& spec);
 // In RESP2 a subscribed client can't tell a reply from a message, so it may send only commands with
 // kAllowSubscribed. The others get this error.

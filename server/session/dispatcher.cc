@@ -142,9 +142,6 @@ std::optional<Execution> Dispatcher::share_change(const CommandSpec& spec, Args 
   // To join a restored shard needs a login, so the operator must be able to set a password before.
   if (!shard.shares_state() && context_.client.login.user_id == acl::kOperatorId)
     return std::nullopt;
-  // The follower that has sent this did not know yet of the other shards.
-  if (context_.client.forwarded && shard.number() != 1)
-    return context_.refuse("CLUSTERDOWN this cluster has become a shard; try again", &spec);
   if (context_.multi.active()) return context_.refuse(kSharedChangeInMultiError, &spec);
   if (!context_.replies.drained()) return context_.wait.begin(WaitReason::kDrained);
   if (!replica.executor().may_write()) return context_.wait.begin(WaitReason::kWritable);
@@ -171,10 +168,6 @@ std::optional<Execution> Dispatcher::share_change(const CommandSpec& spec, Args 
 Execution Dispatcher::forward_to_leader(const CommandSpec& spec, Args args) {
   Replica& replica = context_.replica;
   if (!context_.replies.drained()) return context_.wait.begin(WaitReason::kDrained);
-  if (changes_shared_state(spec)) {
-    if (replica.monitors().any()) context_.show_to_monitors(spec, args);
-    return handlers_.run(spec, args);  // SharedChange waits until the login is confirmed
-  }
   if (!context_.ticket.request_view(replica, context_.client)) {
     if (replica.monotonic_us() < context_.ticket.deadline_us())
       return context_.wait.begin(WaitReason::kReadIndex);

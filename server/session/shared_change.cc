@@ -16,22 +16,9 @@ constexpr uint64_t kSharedChangeRetryUs = 50'000;
 // After this long, a ticket or the request for one counts as lost.
 constexpr uint64_t kTicketRoundTripMaxUs = 500'000;
 constexpr size_t kForwardedChangesMax = 256;
-constexpr char kSilentLeaderError[] =
-    "UNKNOWN the leader has not answered; the command may or may not take effect";
 
 std::string error_of(const SharedChanges::Reply& reply) {
   return reply.bytes.substr(1, reply.bytes.find('\r') - 1);
-}
-
-bool changes_script_cache(const CommandSpec& spec) {
-  return is_write_for_all_nodes(spec) && !changes_shared_state(spec);
-}
-
-std::string unconfirmed_error(uint32_t shard) {
-  return fmt::format(
-      "UNKNOWN the change is made, but shard {} has not confirmed it, and may lack it until it "
-      "reaches another shard; see raftkv-cli doctor",
-      shard);
 }
 
 }  // namespace
@@ -40,7 +27,6 @@ SharedChange::SharedChange(Replica& replica, const ClientState& client, Args arg
     : changes_(replica.shared_changes()),
       client_(client),
       password_required_(replica.access().password_required()),
-      among_shards_(replica.state().shard().checks_slots()),
       args_(args.begin(), args.end()),
       timeout_us_(replica.monotonic_us() + kSharedChangeTimeoutUs),
       retry_us_(timeout_us_) {}
@@ -52,40 +38,25 @@ void SharedChange::await_login(Replica& replica) {
     error_ = "NOPERM the login of this connection is no longer valid";
   } else if (access.is_confirmed(client_.login.number) ||
              client_.login.user_id == acl::kOperatorId) {
-    forward(replica, {});
+    forward({});
     retry_us_ = std::min(replica.monotonic_us() + kTicketRoundTripMaxUs, timeout_us_);
   }
 }
 
-void SharedChange::forward(const Replica& replica, SharedChanges::Ticket ticket) {
-  sent_as_follower_ = !replica.consensus().is_leader();
+void SharedChange::forward(SharedChanges::Ticket ticket) {
   changes_.forget(id_);
   retry_us_.reset();
   id_ = changes_.forward(client_, password_required_,
                          std::vector<std::string_view>(args_.begin(), args_.end()), ticket);
 }
 
-// For a follower, the leader has waited for all shards. The follower waits only until it has the
-// change itself, if that is soon, so that its client can read the change back.
-bool SharedChange::has_spread(const Replica& replica, uint64_t shared_version) const {
-  if (!sent_as_follower_)
-    return !among_shards_ || replica.gossip().shard_without(shared_version) == 0;
-  return replica.state().shard().record().shared_version >= shared_version ||
-         replica.monotonic_us() >= timeout_us_;
-}
-
 bool SharedChange::over(Replica& replica) {
   if (!reply_.empty() || !error_.empty()) return true;
   // The JOIN may be undone, and then this node knows no other shard.
-  if (among_shards_ && !replica.state().shard().is_connected()) {
+  if (!replica.state().shard().is_connected()) {
     error_ =
         "UNKNOWN this node has lost its place among the shards; the change may or may not take "
         "effect";
-    return true;
-  }
-  // The login is not confirmed for the users of the other shards.
-  if (!among_shards_ && replica.state().shard().checks_slots()) {
-    error_ = "UNKNOWN this cluster has become a shard; the change may or may not take effect";
     return true;
   }
   if (id_ == 0) await_login(replica);
@@ -99,7 +70,7 @@ bool SharedChange::over(Replica& replica) {
   } else if (failed) {
     error_ = error_of(*reply);
     return true;
-  } else if (reply != nullptr && has_spread(replica, reply->shared_version)) {
+  } else if (reply != nullptr && replica.gossip().shard_without(reply->shared_version) == 0) {
     reply_ = reply->bytes;
     return true;
   }
@@ -109,7 +80,7 @@ bool SharedChange::over(Replica& replica) {
   }
   if (retry_us_ && now_us >= *retry_us_) {
     const SharedChanges::Ticket ticket = reply != nullptr ? reply->ticket : SharedChanges::Ticket{};
-    forward(replica, ticket);
+    forward(ticket);
     // A request for a ticket changes nothing, so it may be repeated without a reply.
     if (ticket.term == 0) retry_us_ = std::min(now_us + kTicketRoundTripMaxUs, timeout_us_);
   }
@@ -117,10 +88,6 @@ bool SharedChange::over(Replica& replica) {
 }
 
 std::string SharedChange::timeout_error(const Replica& replica) const {
-  if (!among_shards_) {
-    return retry_us_ ? "CLUSTERDOWN the leader is unreachable or busy; try again"
-                     : kSilentLeaderError;
-  }
   if (retry_us_) {
     return "CLUSTERDOWN shard 1 orders the changes of users, functions and cluster-wide settings, "
            "and is unreachable, has no leader or is busy; try again";
@@ -130,41 +97,24 @@ std::string SharedChange::timeout_error(const Replica& replica) const {
     return "UNKNOWN shard 1, which orders the changes of users, functions and cluster-wide "
            "settings, has not answered; this one may or may not take effect";
   }
-  return unconfirmed_error(replica.gossip().shard_without(reply->shared_version));
+  return fmt::format(
+      "UNKNOWN the change is made, but shard {} has not confirmed it, and may lack it until it "
+      "reaches another shard; see raftkv-cli doctor",
+      replica.gossip().shard_without(reply->shared_version));
 }
 
 ForwardedWrite::ForwardedWrite(Replica& replica, const ClientState& client, Args args)
     : changes_(replica.shared_changes()),
-      client_(client),
-      args_(args.begin(), args.end()),
+      id_(changes_.forward_to_leader(client, replica.access().password_required(), args)),
       // The leader gives up first, unless the command has begun.
-      timeout_us_(replica.monotonic_us() + 2 * kSharedChangeTimeoutUs) {
-  forward(replica);
-}
-
-void ForwardedWrite::forward(Replica& replica) {
-  changes_.forget(id_);
-  retry_us_.reset();
-  id_ = changes_.forward_to_leader(client_, replica.access().password_required(),
-                                   std::vector<std::string_view>(args_.begin(), args_.end()));
-}
+      timeout_us_(replica.monotonic_us() + 2 * kSharedChangeTimeoutUs) {}
 
 bool ForwardedWrite::over(Replica& replica) {
-  const uint64_t now_us = replica.monotonic_us();
-  if (retry_us_ && now_us >= *retry_us_) forward(replica);
   const SharedChanges::Reply* reply = changes_.reply_to(id_);
-  if (reply == nullptr) {
-    if (now_us >= timeout_us_) error_ = kSilentLeaderError;
-    return !error_.empty();
-  }
-  if (!reply->bytes.starts_with('-')) return true;
-  // The leader has changed, and the client would follow no redirect.
-  if (is_redirect(error_of(*reply)) && now_us + kSharedChangeTimeoutUs < timeout_us_) {
-    retry_us_ = retry_us_.value_or(now_us + kSharedChangeRetryUs);
-    return false;
-  }
-  error_ = error_of(*reply);
-  return true;
+  if (reply != nullptr && reply->bytes.starts_with('-')) error_ = error_of(*reply);
+  if (reply == nullptr && replica.monotonic_us() >= timeout_us_)
+    error_ = "UNKNOWN the leader has not answered; the command may or may not take effect";
+  return reply != nullptr || !error_.empty();
 }
 
 // --- at the leader -------------------------------------------------------------------------------
@@ -174,7 +124,7 @@ bool ForwardedChanges::advance() {
     return false;
   bool progress = replica_.shared_changes().has_requests();
   for (SharedChanges::Request& request : replica_.shared_changes().take_requests()) {
-    if (!request.needs_ticket() || redeem_ticket(request)) accept(std::move(request));
+    if (request.is_from_follower() || redeem_ticket(request)) accept(std::move(request));
   }
   for (auto change = changes_.begin(); change != changes_.end();) {
     progress |= change->may_execute;
@@ -222,10 +172,11 @@ void ForwardedChanges::accept(SharedChanges::Request request) {
   const ShardInfo* sender = replica_.state().shard().topology().find(request.from.shard);
   std::string error;
   const auto may_be_forwarded =
-      request.needs_ticket() ? changes_shared_state : changes_script_cache;
+      request.is_from_follower() ? is_write_for_all_nodes : changes_shared_state;
   if (spec == nullptr || !may_be_forwarded(*spec)) {
     error = "ERR the node that executes this command does not know it; upgrade all nodes";
-  } else if (request.needs_ticket() && replica_.state().shard().phase() != ShardPhase::kServing &&
+  } else if (!request.is_from_follower() &&
+             replica_.state().shard().phase() != ShardPhase::kServing &&
              replica_.state().shard().checks_slots()) {
     // A restored shard 1 would reuse the versions that the others have.
     error = "CLUSTERDOWN shard 1 does not serve";
@@ -247,13 +198,6 @@ void ForwardedChanges::accept(SharedChanges::Request request) {
   change.arrived_us = replica_.monotonic_us();
   change.may_execute = true;
   change.session = Session::open(replica_, host_, change, change.request.client);
-}
-
-// A shard that lacks this executed change, if its sender can't wait for that itself; else 0.
-uint32_t ForwardedChanges::awaited_shard(const Change& change) const {
-  const bool waits = change.request.from_follower && change.request.needs_ticket() &&
-                     replica_.state().shard().shares_state();
-  return waits ? replica_.gossip().shard_without(*change.shared_version) : 0;
 }
 
 // True once the change is answered, or the reservation has expired.
@@ -281,11 +225,6 @@ bool ForwardedChanges::advance(Change& change) {
   std::string bytes = session.output().str();
   // The session of a deleted user ends without a reply.
   if (bytes.empty()) bytes = "-NOPERM the user of this connection was deleted\r\n";
-  if (const uint32_t shard = awaited_shard(change); shard != 0 && !bytes.starts_with('-')) {
-    // The answer must arrive before the follower gives up.
-    if (waited_us < kSharedChangeTimeoutUs - kTicketRoundTripMaxUs) return false;
-    bytes = "-" + unconfirmed_error(shard) + "\r\n";
-  }
   replica_.shared_changes().answer(change.request, {std::move(bytes), *change.shared_version});
   return true;
 }

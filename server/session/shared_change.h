@@ -31,24 +31,21 @@ class SharedChange final : public PendingOperation {
 
  private:
   void await_login(Replica& replica);
-  void forward(const Replica& replica, SharedChanges::Ticket ticket);
-  bool has_spread(const Replica& replica, uint64_t shared_version) const;
+  void forward(SharedChanges::Ticket ticket);
   std::string timeout_error(const Replica& replica) const;
 
   SharedChanges& changes_;
   const ClientState& client_;
   const bool password_required_;
-  const bool among_shards_;
   const std::vector<std::string> args_;
   const uint64_t timeout_us_;
   uint64_t id_ = 0;                   // of the last request; 0 while the login is not confirmed
   std::optional<uint64_t> retry_us_;  // set while no attempt can take effect
-  bool sent_as_follower_ = false;     // the last request
   std::string reply_;
   std::string error_;
 };
 
-// At a follower: forwards a change of the script cache to the leader.
+// At a follower: forwards a command that is_write_for_all_nodes() to the leader, once.
 class ForwardedWrite final : public PendingOperation {
  public:
   ForwardedWrite(Replica& replica, const ClientState& client, Args args);
@@ -57,17 +54,12 @@ class ForwardedWrite final : public PendingOperation {
   bool over(Replica& replica) override;
   const std::string& outcome() const override { return error_; }
   std::string_view reply() const override { return changes_.reply_to(id_)->bytes; }
-  uint64_t deadline_us() const override { return retry_us_.value_or(timeout_us_); }
+  uint64_t deadline_us() const override { return timeout_us_; }
 
  private:
-  void forward(Replica& replica);
-
   SharedChanges& changes_;
-  const ClientState& client_;
-  const std::vector<std::string> args_;
+  const uint64_t id_;
   const uint64_t timeout_us_;
-  uint64_t id_ = 0;                   // of the last request
-  std::optional<uint64_t> retry_us_;  // set after a redirect
   std::string error_;
 };
 
@@ -100,7 +92,6 @@ class ForwardedChanges {
   Change* find_reservation(SharedChanges::Ticket ticket);
   bool redeem_ticket(const SharedChanges::Request& request);
   void accept(SharedChanges::Request request);
-  uint32_t awaited_shard(const Change& change) const;
   bool advance(Change& change);
 
   Replica& replica_;

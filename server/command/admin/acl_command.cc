@@ -203,7 +203,6 @@ constexpr ArgDoc kLogArguments[] = {
 
 constexpr CommandFlags kAclBaseFlags = kNoScript | kLoading | kStale;
 constexpr CommandFlags kUserChangeFlags = kAclBaseFlags | kAdmin | kStateMachine | kHiddenWrite;
-constexpr char kAllNodesTips[] = "request_policy:all_nodes response_policy:all_succeeded";
 constexpr char kPerUserComplexity[] = "O(N) where N is the number of users";
 constexpr char kPerRuleComplexity[] = "O(N) where N is the number of the user's rules";
 
@@ -220,7 +219,6 @@ constexpr CommandSpec kSubcommands[] = {
      .arguments = kSetuserArguments,
      .remark = "A write: it holds for all nodes, and stays. See "
                "[security.md](../operating/security.md#users).",
-     .tips = kAllNodesTips,
      .secret = is_secret_of_user_change},
     {.name = "deluser",
      .arity = -3,
@@ -233,7 +231,6 @@ constexpr CommandSpec kSubcommands[] = {
      .complexity = "O(1) for each user",
      .arguments = kDeluserArguments,
      .remark = "A write: it holds for all nodes, and stays.",
-     .tips = kAllNodesTips,
      .secret = is_secret_of_user_change},
     {.name = "load",
      .arity = 2,

@@ -19,34 +19,26 @@ std::string SharedChanges::begin_request(const ClientState& client, bool passwor
   put_varint(message, client.login.user_id);
   put_text(message, client.address);
   put_flags(message, client.protocol == resp::Protocol::kResp3, password_required);
-  put_byte(message, consensus_.is_leader() ? 0 : 1);
   if (ticket.term != 0) {
     for (const std::string_view word : args) put_text(message, word);
   }
   return message;
 }
 
-// A node that knows no leader refuses its own request, which is then repeated.
-void SharedChanges::send_to_leader(std::string message) {
-  const raft::NodeId leader = consensus_.leader();
-  if (leader != 0 && leader != consensus_.id())
-    return consensus_.send_side_message(leader, std::move(message));
-  on_request({0, consensus_.id()}, std::string_view(message).substr(1));
-}
-
 uint64_t SharedChanges::forward_to_leader(const ClientState& client, bool password_required,
                                           Args args) {
-  send_to_leader(begin_request(client, password_required, args, {.term = consensus_.term()}));
+  consensus_.send_side_message(consensus_.leader(), begin_request(client, password_required, args,
+                                                                  {.term = consensus_.term()}));
   return last_id_;
 }
 
 uint64_t SharedChanges::forward(const ClientState& client, bool password_required, Args args,
                                 Ticket ticket) {
-  std::string message = begin_request(client, password_required, args, ticket);
-  if (shard_.is_connected() && shard_.number() != 1) {
-    peers_.send(1, shard_.topology().find(1)->leader_node(), message);
+  const std::string message = begin_request(client, password_required, args, ticket);
+  if (shard_.number() == 1) {
+    on_request({1, consensus_.id()}, std::string_view(message).substr(1));
   } else {
-    send_to_leader(std::move(message));
+    peers_.send(1, shard_.topology().find(1)->leader_node(), message);
   }
   return last_id_;
 }
@@ -62,10 +54,9 @@ void SharedChanges::on_request(ShardPeer from, std::string_view bytes) {
   const uint8_t flags = in.flags(2, "flags");
   if ((flags & 1) != 0) client.protocol = resp::Protocol::kResp3;
   request.password_required = (flags & 2) != 0;
-  request.from_follower = in.flags(1, "role") != 0;
   client.forwarded = true;
   while (!in.rest().empty()) request.args.emplace_back(in.text("argument"));
-  if (!in.failed() && (request.is_from_member() || shard_.number() == 1))
+  if (!in.failed() && (request.is_from_follower() || shard_.number() == 1))
     requests_.push_back(std::move(request));
 }
 
@@ -76,9 +67,10 @@ void SharedChanges::answer(const Request& request, const Reply& reply) {
   put_varint(message, reply.ticket.term);
   put_varint(message, reply.ticket.number);
   message += reply.bytes;
-  if (!request.is_from_member()) return peers_.send(request.from, message);
-  if (request.from.node == consensus_.id()) return on_reply(std::string_view(message).substr(1));
-  consensus_.send_side_message(request.from.node, std::move(message));
+  if (request.is_from_follower())
+    return consensus_.send_side_message(request.from.node, std::move(message));
+  if (request.from.shard == 1) return on_reply(std::string_view(message).substr(1));
+  peers_.send(request.from, message);
 }
 
 void SharedChanges::on_reply(std::string_view bytes) {

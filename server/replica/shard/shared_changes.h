@@ -1,8 +1,7 @@
-// The leader of shard 1, or of the only shard, orders the changes of users, libraries and
-// cluster-wide settings. The node that gets such a change from a client forwards it there; with
-// several shards even that leader does. A follower forwards changes of the script cache to its own
-// leader. This class carries the requests and replies; server/session/shared_change.h has both
-// ends. Loop thread only.
+// Shard 1 orders the changes of users, libraries and cluster-wide settings. The leader that gets
+// such a change from a client forwards it there, also if that is its own shard. A follower forwards
+// changes of the script cache to its own leader. This class carries the requests and replies;
+// server/session/shared_change.h has both ends. Loop thread only.
 #pragma once
 
 #include <cstdint>
@@ -25,22 +24,18 @@ class SharedChanges {
   // it has accepted one with a later ticket. So a request that is late in the network can't undo
   // what its client has done since.
   struct Ticket {
-    uint64_t term = 0;    // 0: none
-    uint64_t number = 0;  // 0 in a change of the script cache, which needs no place
+    uint64_t term = 0;  // 0: none
+    uint64_t number = 0;
   };
   struct Request {
-    ShardPeer from{};  // shard 0: a member of this Raft group
+    ShardPeer from{};  // shard 0: a member of this Raft group, whose ticket has only a term
     uint64_t id = 0;
     Ticket ticket{};
     ClientState client{};  // with the user, the address and the protocol of the real client
     bool password_required = false;  // at the client's node
-    bool from_follower = false;      // which can't see when all shards have the change
     std::vector<std::string> args{};
 
-    bool is_from_member() const { return from.shard == 0; }
-    bool needs_ticket() const {
-      return !is_from_member() || ticket.term == 0 || ticket.number != 0;
-    }
+    bool is_from_follower() const { return from.shard == 0; }
   };
   struct Reply {
     std::string bytes;            // RESP
@@ -54,10 +49,11 @@ class SharedChanges {
 
   // --- where the client is
 
-  // Sends the command once, and returns the id of the request. Without a ticket it only asks
-  // for one.
+  // Sends the command once, and returns the id of the request. Requires ShardState::shares_state().
+  // Without a ticket it only asks for one.
   uint64_t forward(const ClientState& client, bool password_required, Args args, Ticket ticket);
-  // The same for this node's leader. It executes the command only in this term.
+  // The same for this node's leader, which must be known. It executes the command only in this
+  // term.
   uint64_t forward_to_leader(const ClientState& client, bool password_required, Args args);
   // Null until the reply has arrived. Valid until forget().
   const Reply* reply_to(uint64_t id) const;
@@ -82,7 +78,6 @@ class SharedChanges {
 
   std::string begin_request(const ClientState& client, bool password_required, Args args,
                             Ticket ticket);
-  void send_to_leader(std::string message);
 
   Consensus& consensus_;
   ShardPeers& peers_;

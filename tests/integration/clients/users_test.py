@@ -91,9 +91,8 @@ class AccessControl(ClusterTestCase):
                 self.assertEqual(connection.call("GET", "other"), "NOPERM No permissions to access a key")
             sentinel = stack.enter_context(login(self.follower.sentinel_address, *credentials))
             self.assertIn("'raft.transfer'", sentinel.call("SENTINEL", "FAILOVER", "mymaster"))
-            for connection in connections:
-                self.assertRegex(connection.call("ACL", "DELUSER", "app"), "^NOPERM")
-            self.assertEqual(self.follower.call("ACL", "DELUSER", "app"), 1)
+            self.assertTrue(self.follower.call("ACL", "DELUSER", "app").startswith("MOVED"))
+            self.assertEqual(self.leader.call("ACL", "DELUSER", "app"), 1)
             self.assertTrue(all(connection.closed_within(20 * TIME_FACTOR) for connection in [*connections, sentinel]))
 
     def test_only_the_administrative_categories_grant_our_own_commands(self):

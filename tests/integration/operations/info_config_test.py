@@ -120,6 +120,7 @@ class InfoAndConfig(ClusterTestCase):
         wanted["lazyfree-lazy-eviction"] = "yes"
         call = ["CONFIG", "SET", *(word for pair in wanted.items() for word in pair)]
         follower = self.cluster.followers()[0]
+        self.assertRegex(follower.call(*call), "^MOVED")
         self.assertIn("'maxclients'", self.leader.call(*call, "maxclients", "x"))
         self.assertIn("duplicate", self.leader.call(*call, "maxmemory-samples", "1"))
         self.assertIn("within MULTI", self.connect().pipeline([["MULTI"], call])[1])
@@ -128,9 +129,6 @@ class InfoAndConfig(ClusterTestCase):
         self.assertEqual(self.leader.call(*call), "OK")
         self.assertEqual({name: self.get(name) for name in wanted}, wanted)
         until(lambda: self.get("maxmemory-samples", follower) == "9", 20, "the follower has the setting")
-        self.assertEqual(follower.call("CONFIG", "SET", "timeout", 78, "maxmemory-samples", 8), "OK")
-        for node, timeout in ((follower, "78"), (self.leader, "77")):
-            self.assertEqual((self.get("timeout", node), self.get("maxmemory-samples", node)), (timeout, "8"))
 
     def test_cluster_links_has_both_directions(self):
         links = [dict(zip(link[::2], link[1::2])) for link in self.leader.call("CLUSTER", "LINKS")]

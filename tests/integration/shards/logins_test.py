@@ -2,7 +2,7 @@
 
 import unittest
 
-from tests.harness.cluster import ONE_LEADER, TIME_FACTOR, main, until
+from tests.harness.cluster import TIME_FACTOR, main, until
 from tests.harness.shards import Deployment
 from tests.harness.wire import Connection, ConnectionLost
 
@@ -49,19 +49,6 @@ class Logins(unittest.TestCase):
         self.assertFalse(any(map(is_closed, entitled.values())))
         self.assertEqual(entitled[leader].call("ACL", "SETUSER", "admin", "resetpass", ">new"), "OK")
         self.assertFalse(is_closed(entitled[leader]))
-
-    def test_a_change_at_a_follower_is_answered_when_all_shards_have_it(self):
-        deployment = self.enterContext(Deployment(2, flags=ONE_LEADER))
-        first, second = deployment.shards.values()
-        leaders = [first.wait_leader(agreed=True), second.wait_leader(agreed=True)]
-        for cluster in (first, second):
-            follower = cluster.followers()[0]
-            self.assertEqual(follower.call("ACL", "SETUSER", "admin", "on", ">secret", *ALL), "OK")
-            self.assertTrue(all(node.call("ACL", "GETUSER", "admin") for node in (*leaders, follower)))
-            self.assertEqual(self.log_in(follower, "secret").call("ACL", "DELUSER", "admin"), 1)
-        for node in second.nodes:
-            node.kill()
-        self.assertRegex(first.followers()[0].call("ACL", "SETUSER", "late"), "^UNKNOWN the change is made, but shard 2")
 
     def test_a_client_without_the_password_is_closed_when_its_cluster_joins(self):
         deployment = self.enterContext(Deployment(1, nodes=1))

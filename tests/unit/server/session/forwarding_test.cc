@@ -61,8 +61,7 @@ TEST_P(Forwarding, TheWriteOfARevokedLoginIsNotForwarded) {
 }
 
 INSTANTIATE_TEST_SUITE_P(All, Forwarding,
-                         testing::Values("SCRIPT FLUSH", "ACL SETUSER admin >revoked",
-                                         "ACL DELUSER other", "CONFIG SET maxmemory-samples 6"));
+                         testing::Values("SCRIPT FLUSH", "SCRIPT LOAD --"));
 
 }  // namespace
 }  // namespace raftkv::test
