@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "base/prefetch.h"
 #include "resp/peek_keys.h"
+#include "server/command/core/command.h"
 #include "server/command/core/local_text.h"
 
 namespace raftkv::server {
@@ -28,6 +29,7 @@ constexpr uint64_t kQuietMs = 2000;
 constexpr uint64_t kGuessPauseMs = 1000;
 // A client that only logs in and sends one request would cost more to move than to serve.
 constexpr uint8_t kDeclinedMoves = 2;
+constexpr size_t kQueuedInputBytes = size_t{64} << 10;
 // Any command may take this much, so that small ones still run when the memory for clients is full.
 constexpr size_t kAllowanceMin = size_t{1} << 20;
 
@@ -44,6 +46,13 @@ size_t queued_bytes(int socket) {
 uint64_t source_of_client(const ClientState& client) {
   const auto address = numeric_address(std::string(split_address(client.address).host), 0);
   return address ? source_of(*address) : 0;
+}
+
+// True for BLPOP and its relatives, outside of a transaction.
+bool would_pop(const ClientState& client, Args args) {
+  const CommandSpec* spec = CommandTable::instance().resolve(args);
+  return spec != nullptr && (spec->flags & kBlocking) != 0 && spec->is_write() &&
+         client.multi_queued < 0;
 }
 
 // How many keys of a pipeline are prefetched together, so that their cache misses overlap.
@@ -184,7 +193,7 @@ void ClientConnection::execute_from(std::string_view input, bool shared, bool ma
   bool turn_over = false;
   if (may_queue && logged_in_ && !input.empty() && context_.is_overloaded()) [[unlikely]] {
     queued_ = context_.overload_queue.push(*this, cost_ms_);
-    throttled_ = true;
+    throttled_ = was_queued_ = true;
   } else {
     turn_over = execute_some(input);
   }
@@ -248,6 +257,12 @@ bool ClientConnection::execute_next(std::string_view& input) {
       return false;
     case resp::ParseStatus::kRequest:
       break;
+  }
+  // The command was delayed until after the client had left, so the element that it would take may
+  // be newer than that.
+  if (input_ended_ && was_queued_ && would_pop(sink_->state(), parser.args())) [[unlikely]] {
+    no_more_requests();
+    return false;
   }
   const size_t outstanding = sink_->state().outstanding;
   const Execution execution = sink_->execute(parser.args());
@@ -350,6 +365,7 @@ bool ClientConnection::must_throttle() const {
 bool ClientConnection::reads_ahead() const {
   // No read-ahead before AUTH, or anybody could fill a whole query buffer on each connection.
   if (!sink_->state().authenticated) return false;
+  if (queued_ && input_.size() < kQueuedInputBytes) return true;  // to notice a disconnect
   return (output_.full(*sink_) || sink_->may_wait_forever()) &&
          input_.size() < context_.options.query_buffer_bytes_max;
 }

@@ -152,6 +152,7 @@ class ClientConnection final : public SessionOwner, private DuplexStream::Owner 
   bool resume_ = false;       // may_resume() was called after that
   bool throttled_ = false;    // execution stopped at a limit, with input left
   bool logged_in_ = false;    // or needs no password. Stays true after RESET
+  bool was_queued_ = false;   // it has waited in the overload queue
   bool killed_ = false;
   bool hung_up_ = false;      // killed, and the output is not sent
   bool input_ended_ = false;  // the client sends no more

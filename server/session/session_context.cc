@@ -95,9 +95,12 @@ bool SessionContext::run_local_handler(const CommandSpec& spec, Args args, resp:
     spec.local(context);
   } else if (!within_memory_limit([&] { spec.local(context); })) {
     ++stats.failed;
-    // The client can't know which of its names are registered.
-    if (changes_subscriptions(spec) || spec.local == client_tracking)
+    // The client can't know which of its names are registered. They are removed at once, because
+    // the connection stays open until the client has read its replies.
+    if (changes_subscriptions(spec) || spec.local == client_tracking) {
+      stop_push_messages();
       client.close_after_reply = true;
+    }
     return false;
   }
   if (clock_ns != nullptr) record_duration(spec, args, clock_ns() - began_ns);

@@ -143,6 +143,25 @@ TEST_F(ListenerLimitsTest, ACheapCommandPassesTheSlowOnesOfOthersAndNobodyIsDisc
   for (size_t i = 1; i <= kClients; ++i) EXPECT_TRUE(answers(*sockets_[i], bulk("end"))) << i;
 }
 
+TEST_F(ListenerLimitsTest, AClientThatLeavesWhileItIsQueuedPopsNoElement) {
+  start();
+  constexpr size_t kClients = 10;
+  Socket& worker = connect();
+  for (size_t i = 0; i < kClients; ++i) connect();
+  worker.send(request({"SPIN", "200"}));  // so its next command waits behind all others
+  ASSERT_TRUE(until([&] { return world_.executed.size() == 1; }));
+  for (size_t i = 1; i <= kClients; ++i) {
+    sockets_[i]->send(request({"SPIN", "30"}) + request({"SPIN", "30"}));
+    sockets_[i]->step();
+  }
+  ASSERT_TRUE(until([&] { return world_.executed.size() > 3; }));
+  worker.send(request({"BLPOP", "jobs", "0"}));
+  worker.step();
+  worker.close();
+  ASSERT_TRUE(until([&] { return listener_->size() == kClients; }));
+  for (const auto& command : world_.executed) EXPECT_EQ(command[0], "SPIN");
+}
+
 TEST_F(ListenerLimitsTest, ATurnEndsWhenItsRepliesTakeMuchMemory) {
   options_.buffer_bytes_max = 4 << 20;
   start();

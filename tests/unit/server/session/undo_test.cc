@@ -368,6 +368,7 @@ TEST_F(StoppedItem, ThatRegistersNamesClosesItsConnectionAndLeavesNone) {
         ASSERT_TRUE(stopped || point > 3);
         EXPECT_EQ(registering.session().state().close_after_reply, stopped);
         EXPECT_EQ(registering.take().starts_with("-OOM"), stopped);
+        EXPECT_TRUE(!stopped || node.replica().observers().tracking().stats().prefixes == 0);
       }
       EXPECT_EQ(subscriptions.subscriber_count(), 1u);
       EXPECT_EQ(subscriptions.names(server::ChannelKind::kChannel), 0u);
