@@ -190,9 +190,10 @@ TEST_F(Handoff, TakesNoSnapshotThatWouldFillTheDiskOfTheSource) {
   server::SnapshotManager& snapshots = s.node.replica().dataset().snapshots();
   for (const uint64_t free_bytes : {kNeededBytes + 50'000, kNeededBytes - 1}) {
     snapshots.set_disk_space(s.state(), free_bytes, kNeededBytes);
-    SlotFeed feed(s.node.replica(), s.node.host(), SlotSet({0, 8191}));
+    Client mover(s.node);
+    ASSERT_TRUE(mover.send("PSYNC ? -1 SLOTS 0-8191"));
     run_ms(200);
-    EXPECT_FALSE(feed.take());
+    EXPECT_THAT(mover.take(), HasSubstr("too little disk space"));
     EXPECT_EQ(snapshots.status().index, 0U);
   }
 }
