@@ -60,8 +60,7 @@ TEST_P(Forwarding, TheWriteOfARevokedLoginIsNotForwarded) {
   EXPECT_FALSE(has_forwarded());
 }
 
-INSTANTIATE_TEST_SUITE_P(All, Forwarding,
-                         testing::Values("SCRIPT FLUSH", "SCRIPT LOAD --"));
+INSTANTIATE_TEST_SUITE_P(All, Forwarding, testing::Values("SCRIPT FLUSH", "SCRIPT LOAD --"));
 
 }  // namespace
 }  // namespace raftkv::test
