@@ -536,8 +536,8 @@ void ClientConnection::housekeep() {
     return close();
   }
   // The kernel of a client that has crashed would reject unsent replies, so only a slow one has
-  // any.
-  const bool delivering = output_.busy() || multiplexed_.buffered_output() != 0;
+  // any. A stranger gets no more time for them.
+  const bool delivering = logged_in_ && (output_.busy() || multiplexed_.buffered_output() != 0);
   const bool awaits_turn = queued_ || can_proceed();
   if ((input_ended_ && !delivering && !awaits_turn) || phase_ == Phase::kLingering) {
     if (now >= deadline_ms_ && now - output_.last_send_progress_ms() >= kHalfClosedMs) close();
