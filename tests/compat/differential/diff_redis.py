@@ -293,13 +293,18 @@ def pairs_of(values):
     return {values[i]: values[i + 1] for i in range(0, len(values), 2)}
 
 
+# Their tips are those of Redis 8, which has corrected them.
+NEWER_TIPS = (b"msetnx", b"randomkey", b"scan", b"latency|reset")
+
+
 def facts(info):
     """COMMAND INFO without the notes in key specifications, and with subcommands by name."""
     specifications = []
     for specification in info[8]:
         fields = pairs_of(specification)
         specifications.append([fields[b"flags"], fields[b"begin_search"], fields[b"find_keys"]])
-    return info[:8] + [specifications, sorted(facts(sub) for sub in info[9])]
+    tips = [] if info[0] in NEWER_TIPS else info[7]
+    return info[:7] + [tips, specifications, sorted(facts(sub) for sub in info[9])]
 
 
 def arguments(docs):
