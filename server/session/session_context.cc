@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <string>
 
-#include "server/command/connection/client_command.h"
 #include "server/command/core/local_text.h"
 #include "server/command/pubsub/handlers.h"
 #include "server/replica/replica.h"
@@ -97,7 +96,7 @@ bool SessionContext::run_local_handler(const CommandSpec& spec, Args args, resp:
     ++stats.failed;
     // The client can't know which of its names are registered. They are removed at once, because
     // the connection stays open until the client has read its replies.
-    if (changes_subscriptions(spec) || spec.local == client_tracking) {
+    if (changes_subscriptions(spec)) {
       stop_push_messages();
       client.close_after_reply = true;
     }

@@ -141,9 +141,18 @@ void client_tracking(LocalContext& context) {
   call.options.user = [&access = context.host.services.access(), &client] {
     return access.accounts()->find(client.login);
   };
-  client.tracker = context.host.services.tracking().start(
-      client.id, *client.subscriber, call.options, call.redirect, call.prefixes);
-  context.reply.ok();
+  Tracking& tracking = context.host.services.tracking();
+  try {
+    client.tracker =
+        tracking.start(client.id, *client.subscriber, call.options, call.redirect, call.prefixes);
+    context.reply.ok();
+  } catch (...) {
+    // A MemoryCeiling has stopped it. The client must not trust its cache any more.
+    tracking.stop(client.id);
+    client.tracker = nullptr;
+    client.close_after_reply = true;
+    throw;
+  }
 }
 
 void stop_tracking(Tracking& tracking, ClientState& client) {

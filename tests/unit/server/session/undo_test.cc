@@ -358,6 +358,7 @@ TEST_F(StoppedItem, ThatRegistersNamesClosesItsConnectionAndLeavesNone) {
   for (const char* command : {"SUBSCRIBE a b c", "PSUBSCRIBE a* b? [cd]",
                               "CLIENT TRACKING ON BCAST PREFIX ab PREFIX ac PREFIX b"}) {
     bool stopped = true;
+    bool closed = false;  // not while the arguments are being parsed
     for (uint64_t point = 1; stopped; ++point) {
       SCOPED_TRACE(std::string(command) + " at " + std::to_string(point));
       {
@@ -366,7 +367,8 @@ TEST_F(StoppedItem, ThatRegistersNamesClosesItsConnectionAndLeavesNone) {
         EXPECT_TRUE(registering.send(command));
         stopped = MemoryCeiling::stop_at_check_point(0) == 0;
         ASSERT_TRUE(stopped || point > 3);
-        EXPECT_EQ(registering.session().state().close_after_reply, stopped);
+        closed |= registering.session().state().close_after_reply;
+        EXPECT_EQ(registering.session().state().close_after_reply, stopped && closed);
         EXPECT_EQ(registering.take().starts_with("-OOM"), stopped);
         EXPECT_TRUE(!stopped || node.replica().observers().tracking().stats().prefixes == 0);
       }
@@ -375,6 +377,7 @@ TEST_F(StoppedItem, ThatRegistersNamesClosesItsConnectionAndLeavesNone) {
       EXPECT_EQ(subscriptions.names(server::ChannelKind::kPattern), 1u);
       EXPECT_EQ(node.replica().observers().tracking().stats().prefixes, 0u);
     }
+    EXPECT_TRUE(closed) << command;
   }
 }
 
