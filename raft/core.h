@@ -91,7 +91,7 @@ class Core {
   HardState hard;  // the present state; `disk` knows what of it is durable
   Role role = Role::kFollower;
   NodeId leader = 0;
-  MonotonicUs successor_due = 0;  // when the election of a leadership transfer should have ended
+  MonotonicUs successor_due = 0;       // when the election that replaces our leader should end
   bool electable = options.electable;  // see Node::set_electable
   Index applied = 0;                   // returned in Ready::apply
   bool rolled_back = false;            // see Status

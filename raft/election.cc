@@ -40,6 +40,7 @@ void Election::become_follower(Term term, NodeId leader) {
     core_.hard.term = term;
     core_.hard.vote = 0;
     early_deadline_ = kNever;
+    if (core_.leader != 0) await_successor();
   }
   // Does not restart a follower's election timer: merely learning of a higher term must not delay
   // an election.
@@ -48,6 +49,12 @@ void Election::become_follower(Term term, NodeId leader) {
   if (leader != 0 && leader != core_.leader) core_.leader_changes++;
   core_.leader = leader;
   votes_.clear();
+}
+
+// A leader is replaced only by a transfer or after a quorum of pre-votes, so its successor is
+// usually known within a round trip.
+void Election::await_successor() {
+  core_.successor_due = core_.now + core_.options.election_timeout_us;
 }
 
 void Election::heard_from_leader() {
@@ -149,7 +156,7 @@ void Election::campaign(bool transfer) {
   early_deadline_ = kNever;
   votes_.clear();
   set_timer();
-  if (transfer) core_.successor_due = core_.now + core_.options.election_timeout_us;
+  if (transfer) await_successor();
   ask_for_votes(/*pre=*/false, transfer, core_.term());
 }
 
@@ -240,7 +247,6 @@ void Election::on_vote_request(const Message& message, const VoteRequest& reques
     return;
   }
   if (message.term > core_.term() && !request.pre) become_follower(message.term, 0);
-  if (request.transfer) core_.successor_due = core_.now + core_.options.election_timeout_us;
 
   // In its own term, a node may repeat its vote. If it has not voted, it may vote as long as it
   // knows no leader of this term.

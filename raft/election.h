@@ -65,6 +65,7 @@ class Election {
   // True if this node is the only voter and that membership is committed, so that no other node can
   // lead.
   bool is_only_voter() const;
+  void await_successor();
   void pre_campaign();
   void campaign(bool transfer);
   void count(NodeId voter, Vote vote);

@@ -274,6 +274,16 @@ void Leader::update_rounds() {
   reads_.round_answered(majority_reached(core_.config(), [&](NodeId voter) {
     return voter == core_.self() ? reads_.last_started_round() : peer(voter).answered_round();
   }));
+  transfer_.on_round_answered(reads_.last_answered_round(), peers_);
+}
+
+// Reads that are not confirmed when leadership ends fail, so the transfer waits for their round.
+bool Leader::transfer(NodeId target) {
+  if (!reads_.empty()) {
+    transfer_.await_round(reads_.last_started_round() + 1);
+    start_round();
+  }
+  return transfer_.start(target, peers_);
 }
 
 void Leader::add_remote_read(NodeId from, uint64_t number) {

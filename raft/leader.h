@@ -33,7 +33,7 @@ class Leader {
   void add_remote_read(NodeId from, uint64_t number);
   std::expected<Index, ChangeError> change_members(const std::vector<MemberChange>& changes);
   // Implements Node::transfer(). `target` must be a voter, and not one that a joint phase removes.
-  bool transfer(NodeId target) { return transfer_.start(target, peers_); }
+  bool transfer(NodeId target);
   // The transfer's target `from` has refused TimeoutNow, for example because it still loads its
   // state.
   void on_transfer_declined(NodeId from) { transfer_.on_declined(from, peers_); }

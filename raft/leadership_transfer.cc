@@ -36,13 +36,19 @@ bool LeadershipTransfer::choose_target(NodeId wanted, std::span<const Progress> 
 }
 
 void LeadershipTransfer::advance(std::span<const Progress> peers) {
-  if (target_ == 0 || timeout_now_sent_) return;
+  if (target_ == 0 || timeout_now_sent_ || awaited_round_ != 0) return;
   const auto peer = std::ranges::find(peers, target_, &Progress::id);
   RAFTKV_CHECK(peer != peers.end(), std::to_string(target_) + " is not a follower");
   if (peer->match() < core_.log.last_index()) return;
   timeout_now_sent_ = true;
   lease_revoked_ = true;
   core_.send(target_, core_.term(), TimeoutNow{});
+}
+
+void LeadershipTransfer::on_round_answered(uint64_t round, std::span<const Progress> peers) {
+  if (awaited_round_ == 0 || round < awaited_round_) return;
+  awaited_round_ = 0;
+  advance(peers);
 }
 
 void LeadershipTransfer::on_declined(NodeId from, std::span<const Progress> peers) {

@@ -24,6 +24,9 @@ class LeadershipTransfer {
   void start_after_removal(std::span<const Progress> peers);
   // Sends TimeoutNow if the target has the whole log. Call this when a follower's log has grown.
   void advance(std::span<const Progress> peers);
+  // Holds TimeoutNow back until a majority has answered this round of heartbeats.
+  void await_round(uint64_t round) { awaited_round_ = round; }
+  void on_round_answered(uint64_t round, std::span<const Progress> peers);
   // The target `from` has refused to campaign. Tries another voter if start() was called with
   // target 0, and otherwise ends the transfer.
   void on_declined(NodeId from, std::span<const Progress> peers);
@@ -44,6 +47,7 @@ class LeadershipTransfer {
   Core& core_;
   NodeId target_ = 0;
   MonotonicUs deadline_ = kNever;
+  uint64_t awaited_round_ = 0;
   bool timeout_now_sent_ = false;  // to target_
   bool any_target_ = false;        // start() got target 0, so any voter will do
   std::vector<NodeId> declined_;   // targets of this transfer that could not campaign

@@ -39,11 +39,13 @@ class Reads {
 
   // Starts a round, which covers all reads so far, and returns its number.
   uint64_t start_round(MonotonicUs now, Index commit);
+  bool empty() const { return open_batch_.empty() && waiting_.empty(); }
   // True if there are reads that no round covers, and another round may start.
   bool wants_round() const;
   // A majority has answered this round or later ones.
   void round_answered(uint64_t round);
   uint64_t last_started_round() const { return last_started_round_; }
+  uint64_t last_answered_round() const { return round_answered_; }
 
   struct GrantedBatch {
     std::optional<ReadGrant> own;

@@ -17,6 +17,8 @@ class PendingOperation {
   virtual bool over(Replica& replica) = 0;
   // The result once over() is true: empty for success, else the error, without '-' and CRLF.
   virtual const std::string& outcome() const = 0;
+  // Once over() is true: the command had no effect because the leader has changed, and starts anew.
+  virtual bool must_restart() const { return false; }
   // The reply after a success, in RESP.
   virtual std::string_view reply() const { return "+OK\r\n"; }
   // When over() may become true without any input, on the monotonic clock; UINT64_MAX: never.

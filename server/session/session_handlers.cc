@@ -188,6 +188,7 @@ Execution SessionHandlers::await_operation(const CommandSpec& spec, WaitReason r
   context_.wait.end();
   waiting_command_ = nullptr;
   const std::unique_ptr<PendingOperation> over = std::move(operation_);
+  if (over->must_restart()) return context_.wait.begin(WaitReason::kSuccessor);
   if (!over->outcome().empty()) return context_.refuse(over->outcome(), &spec);
   context_.begin_session_command(spec);
   context_.replies.add_text(over->reply());

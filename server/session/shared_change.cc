@@ -16,9 +16,19 @@ constexpr uint64_t kSharedChangeRetryUs = 50'000;
 // After this long, a ticket or the request for one counts as lost.
 constexpr uint64_t kTicketRoundTripMaxUs = 500'000;
 constexpr size_t kForwardedChangesMax = 256;
+// No client is charged for a forwarded change. One of any size is accepted below this limit.
+constexpr size_t kForwardedBytesMax = size_t{16} << 20;
 
 std::string error_of(const SharedChanges::Reply& reply) {
   return reply.bytes.substr(1, reply.bytes.find('\r') - 1);
+}
+
+bool is_full(const auto& changes) {
+  size_t bytes = 0;
+  for (const auto& change : changes) {
+    for (const std::string& argument : change.request.args) bytes += argument.size();
+  }
+  return changes.size() >= kForwardedChangesMax || bytes >= kForwardedBytesMax;
 }
 
 }  // namespace
@@ -106,15 +116,23 @@ std::string SharedChange::timeout_error(const Replica& replica) const {
 ForwardedWrite::ForwardedWrite(Replica& replica, const ClientState& client, Args args)
     : changes_(replica.shared_changes()),
       id_(changes_.forward_to_leader(client, replica.access().password_required(), args)),
+      term_(replica.consensus().term()),
       // The leader gives up first, unless the command has begun.
       timeout_us_(replica.monotonic_us() + 2 * kSharedChangeTimeoutUs) {}
 
 bool ForwardedWrite::over(Replica& replica) {
   const SharedChanges::Reply* reply = changes_.reply_to(id_);
-  if (reply != nullptr && reply->bytes.starts_with('-')) error_ = error_of(*reply);
-  if (reply == nullptr && replica.monotonic_us() >= timeout_us_)
-    error_ = "UNKNOWN the leader has not answered; the command may or may not take effect";
-  return reply != nullptr || !error_.empty();
+  const bool timed_out = replica.monotonic_us() >= timeout_us_;
+  if (reply == nullptr) {
+    if (timed_out)
+      error_ = "UNKNOWN the leader has not answered; the command may or may not take effect";
+    return timed_out;
+  }
+  if (reply->bytes.starts_with('-')) error_ = error_of(*reply);
+  if (!is_redirect(error_)) return true;
+  // A deposed leader's refusal may arrive before this node learns of the new term.
+  must_restart_ = replica.consensus().term() != term_;
+  return must_restart_ || timed_out;
 }
 
 // --- at the leader -------------------------------------------------------------------------------
@@ -155,7 +173,7 @@ bool ForwardedChanges::redeem_ticket(const SharedChanges::Request& request) {
   }
   const SharedChanges::Ticket next{term, ++issued_ticket_};
   // Without a reservation, the changes of a nearer node could overtake this one again and again.
-  if (issued && changes_.size() < kForwardedChangesMax) {
+  if (issued && !is_full(changes_)) {
     Change& reservation = changes_.emplace_back();
     reservation.request.ticket = next;
     reservation.arrived_us = replica_.monotonic_us();
@@ -189,7 +207,7 @@ void ForwardedChanges::accept(SharedChanges::Request request) {
     error =
         "NOPERM the node that executes this command requires a password, and this node does not; "
         "give it the same one";
-  } else if (reservation == nullptr && changes_.size() == kForwardedChangesMax) {
+  } else if (reservation == nullptr && is_full(changes_)) {
     error = "CLUSTERDOWN too many changes wait";
   }
   if (!error.empty()) return replica_.shared_changes().answer(request, {"-" + error + "\r\n"});

@@ -45,7 +45,7 @@ class SharedChange final : public PendingOperation {
   std::string error_;
 };
 
-// At a follower: forwards a command that is_write_for_all_nodes() to the leader, once.
+// At a follower: forwards a command that is_write_for_all_nodes() to the leader, once in a term.
 class ForwardedWrite final : public PendingOperation {
  public:
   ForwardedWrite(Replica& replica, const ClientState& client, Args args);
@@ -53,13 +53,16 @@ class ForwardedWrite final : public PendingOperation {
 
   bool over(Replica& replica) override;
   const std::string& outcome() const override { return error_; }
+  bool must_restart() const override { return must_restart_; }
   std::string_view reply() const override { return changes_.reply_to(id_)->bytes; }
   uint64_t deadline_us() const override { return timeout_us_; }
 
  private:
   SharedChanges& changes_;
   const uint64_t id_;
+  const raft::Term term_;
   const uint64_t timeout_us_;
+  bool must_restart_ = false;
   std::string error_;
 };
 

@@ -1,6 +1,8 @@
 """Each request_policy in COMMAND INFO is true. Clients that obey it follow no redirect."""
 
+import threading
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 
 from tests.harness.cluster import ONE_LEADER, main
 from tests.harness.shards import Deployment
@@ -73,6 +75,28 @@ class OneShard(unittest.TestCase):
 
     def test_all_shards(self):
         self.check_at(self.leaders, "all_shards")
+
+    def test_a_leadership_transfer_redirects_no_command_for_a_chosen_node(self):
+        cluster, done = self.deployment.shards[1], threading.Event()
+
+        def errors_of(node, *command):
+            with node.connect() as connection:
+                replies = (connection.call(*command) for _ in iter(done.is_set, True))
+                return [(command, reply) for reply in replies if isinstance(reply, ErrorReply)]
+
+        commands = (("SCAN", 0), ("SCRIPT", "LOAD", "return 1"))
+        # A real change may get UNKNOWN if its leader is gone before all shards have confirmed it.
+        self.assertNotIsInstance(cluster.call(*commands[-1]), ErrorReply)
+        with ThreadPoolExecutor(len(cluster.nodes) * len(commands)) as pool:
+            loops = [pool.submit(errors_of, node, *command) for node in cluster.nodes for command in commands]
+            try:
+                for target in [*cluster.followers(), self.leaders[0]] * 3:
+                    self.assertEqual(cluster.call("RAFT.TRANSFER", target.id), "OK")
+                    for node in cluster.nodes:
+                        cluster.wait_caught_up(node)
+            finally:
+                done.set()
+        self.assertEqual([error for loop in loops for error in loop.result()], [])
 
     def test_multi_shard_commands_do_the_same_when_they_are_split_by_key(self):
         together = ["{tag}a", "{tag}b"]

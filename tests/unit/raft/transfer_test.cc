@@ -29,6 +29,21 @@ TEST(Transfer, TheTargetCampaignsAtOnceWithoutPreVote) {
   EXPECT_TRUE(requests[0].transfer);
 }
 
+// The target's vote requests wait for its sync, but its rejections of old messages do not.
+TEST(Transfer, ANodeThatLearnsOfTheNewTermFirstAwaitsTheSuccessor) {
+  Host leader = three_with_leader_one();
+  Host follower(options_for(1, {1, 2, 3}), kStart);
+  follower.hears(2, 1, Heartbeat{.round = 1});
+  for (Host* host : {&leader, &follower}) {
+    host->hears(3, 2, AppendReply{.accepted = false});
+    EXPECT_EQ((*host)->leader(), 0U);
+    EXPECT_TRUE((*host)->status().awaits_successor);
+    host->advance(kTimeout);
+    host->hears(3, 3, AppendReply{.accepted = false});
+    EXPECT_FALSE((*host)->status().awaits_successor) << "failing elections do not extend the wait";
+  }
+}
+
 TEST(Transfer, OnlyOurLeadersOrderCounts) {
   Host host(options_for(1, {1, 2, 3}), kStart);
   host.hears(2, 3, Heartbeat{.round = 1});
@@ -48,6 +63,20 @@ TEST(Transfer, WaitsUntilTheTargetHasEverything) {
   host.hears(2, 1, AppendReply{.accepted = true, .match = 2});
   EXPECT_THAT(host.take<TimeoutNow>(), IsEmpty());
   host.hears(3, 1, AppendReply{.accepted = true, .match = 2});
+  EXPECT_THAT(host.take<TimeoutNow>(3), SizeIs(1));
+}
+
+TEST(Transfer, WaitsUntilEarlierReadsAreGranted) {
+  Host host = three_with_leader_one();
+  host.hears(3, 1, AppendReply{.accepted = true, .match = 1});
+  const uint64_t read = host.read();
+  const uint64_t round = host.take<Heartbeat>(2).back().round + 1;
+  ASSERT_TRUE(host->transfer(3));
+  host.pump();
+  EXPECT_THAT(host.take<TimeoutNow>(), IsEmpty());
+  host.read();  // later reads do not delay it
+  host.hears(2, 1, HeartbeatReply{.round = round, .last_index = 1});
+  EXPECT_TRUE(host.granted(read));
   EXPECT_THAT(host.take<TimeoutNow>(3), SizeIs(1));
 }
 

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "server/replica/format/side_message.h"
+#include "server/session/shared_change.h"
 #include "tests/unit/server/replica/log_kit.h"
 
 namespace raftkv::test {
@@ -61,6 +62,26 @@ TEST_P(Forwarding, TheWriteOfARevokedLoginIsNotForwarded) {
 }
 
 INSTANTIATE_TEST_SUITE_P(All, Forwarding, testing::Values("SCRIPT FLUSH", "SCRIPT LOAD --"));
+
+TEST(ForwardedChanges, TheLeaderLimitsTheirBytes) {
+  OneNode leader{{}, 3};
+  Follower follower;
+  follower.catch_up(leader);
+  const std::string script(1 << 20, ' ');
+  const std::string_view args[] = {"SCRIPT", "LOAD", script};
+  for (int i = 0; i < 20; ++i) {
+    follower.node.replica().shared_changes().forward_to_leader({}, false, args);
+    follower.node.settle();
+    const std::string& bytes = std::get<raft::SideMessage>(follower.node.notes.back().body).bytes;
+    leader.replica().shared_changes().on_request({0, 2}, std::string_view(bytes).substr(1));
+  }
+  server::ForwardedChanges(leader.replica(), leader.host()).advance();
+  leader.settle();
+  const auto is_refusal = [](const raft::Message& note) {
+    return std::get<raft::SideMessage>(note.body).bytes.contains("too many changes wait");
+  };
+  EXPECT_EQ(std::ranges::count_if(leader.notes, is_refusal), 4);
+}
 
 }  // namespace
 }  // namespace raftkv::test
