@@ -15,7 +15,7 @@ import time
 import unittest
 
 from tests.harness.cluster import ONE_LEADER, TIME_FACTOR, Cluster, main, until
-from tests.harness.memory_limit import limit_memory
+from tests.harness.memory_limit import PARENT_GROUP, limit_memory
 from tests.harness.wire import ConnectionLost, ErrorReply, encode
 
 MINUTES = float(os.environ.get("RAFTKV_FRAGMENTATION_MINUTES", "0"))
@@ -171,6 +171,20 @@ class Fragmentation(unittest.TestCase):
                 node.start()
             cluster.wait_all(PATIENCE_S)
             cluster.wait_compared(PATIENCE_S)
+
+    @unittest.skipIf(PARENT_GROUP is None, "needs a memory control group, in which no allocation fails")
+    def test_clients_are_evicted_before_the_kernel_kills_the_node(self):
+        """Both limits hold, but their sum is more than the node has."""
+        cluster = Cluster(1, [*ONE_LEADER, f"--maxmemory={300 * MIB}", f"--maxmemory_clients={400 * MIB}"])
+        with limit_memory(cluster.nodes, LIMIT), cluster, contextlib.ExitStack() as clients:
+            node = cluster.wait_leader()
+            for key in range(60):
+                self.assertEqual(node.call("SETRANGE", key, 4 * MIB - 200, "x"), 4 * MIB - 199)
+            for _ in range(150):
+                with contextlib.suppress(ConnectionError):
+                    clients.enter_context(node.connect()).socket.sendall(encode("ECHO", bytes(2 * MIB))[:-3])
+            self.assertEqual(node.call("DBSIZE"), 60)
+            self.assertGreater(int(node.info("stats")["evicted_clients"]), 0)
 
 
 if __name__ == "__main__":
