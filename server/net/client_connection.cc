@@ -192,7 +192,7 @@ void ClientConnection::on_input_end(int status) {
 void ClientConnection::execute_from(std::string_view input, bool shared, bool may_queue) {
   bool turn_over = false;
   if (may_queue && logged_in_ && !input.empty() && context_.is_overloaded()) [[unlikely]] {
-    queued_ = context_.overload_queue.push(*this, cost_ms_);
+    queued_ = context_.overload_queue.push(*this, execution_ms_ + sending_ms_);
     throttled_ = was_queued_ = true;
   } else {
     turn_over = execute_some(input);
@@ -225,8 +225,10 @@ bool ClientConnection::execute_some(std::string_view& input) {
     turn_over = logged_in_ && context_.turn_is_over();
     if (executed % kPrefetchedKeys == 0 && !input.empty()) prefetch_keys(*sink_, input);
   }
-  if (is_execution_paused()) context_.turn_is_over();  // a script may have run before it paused
-  cost_ms_ = context_.clock_ms - began_ms;
+  if (is_execution_paused()) context_.advance_clock();  // a script may have run before it paused
+  execution_ms_ = context_.clock_ms - began_ms;
+  context_.turn_sending_ms += std::exchange(sending_ms_, 0);
+  was_queued_ &= !input.empty();
   throttled_ |= turn_over && !input.empty();
   return turn_over;
 }
@@ -326,7 +328,7 @@ void ClientConnection::resume_execution(bool may_queue) {
     context_.login_bytes += kLoginOverheadBytes;
   }
   blocked_ = resume_ = throttled_ = false;
-  context_.turn_is_over();
+  context_.update_turn_clock();
   execute_from(input_.view(), false, may_queue);
   if (!logged_in_) context_.login_bytes += sink_->output().size() / kReplyBytesPerLoginByte;
   if (input_ended_ && sink_->awaits_element()) return close();
@@ -436,6 +438,7 @@ void ClientConnection::write_replies() {
   if (output_.exceeds_limit(*sink_)) return close_for_output();
   if (!blocked_) resume_ = false;
   if (output_.flush(*sink_) != 0) return close();
+  sending_ms_ = std::max(sending_ms_, context_.advance_clock());
   account_memory();
   if (killed_) return close();
   if (has_no_more_work() && sink_->output().empty() && !output_.busy()) return finish();

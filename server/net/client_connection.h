@@ -152,14 +152,15 @@ class ClientConnection final : public SessionOwner, private DuplexStream::Owner 
   bool resume_ = false;       // may_resume() was called after that
   bool throttled_ = false;    // execution stopped at a limit, with input left
   bool logged_in_ = false;    // or needs no password. Stays true after RESET
-  bool was_queued_ = false;   // it has waited in the overload queue
+  bool was_queued_ = false;   // its pending input has waited in the overload queue
   bool killed_ = false;
   bool hung_up_ = false;      // killed, and the output is not sent
   bool input_ended_ = false;  // the client sends no more
   bool linger_ = false;       // the client may still be sending when all is answered
   size_t dirty_slot_ = DirtyConnections::kNone;
   std::optional<FairQueue<ClientConnection>::Position> queued_;  // implies throttled_
-  uint64_t cost_ms_ = 0;             // of its last reading and executing
+  uint64_t execution_ms_ = 0;        // of its last reading and executing
+  uint64_t sending_ms_ = 0;          // of the longest write since then
   uint64_t received_ms_ = 0;         // loop time of the last input, or of start()
   uint64_t deadline_ms_ = 0;         // when to close, if input_ended_ or while lingering
   uint64_t anonymous_since_ms_ = 0;  // for the login timeout

@@ -8,9 +8,6 @@
 namespace raftkv::server {
 namespace {
 
-// The time budget of a turn for reading and executing requests. Local commands such as INFO run at
-// once, so without it a pipeline of them could block the event loop for any time.
-constexpr uint64_t kTurnMs = 5;
 // Up to this time, each connection still executes one command in a turn.
 constexpr uint64_t kOverloadedTurnMs = 50;
 constexpr uint64_t kShortageMs = 10'000;
@@ -27,12 +24,22 @@ uint64_t coarse_clock_ms() {
 }  // namespace
 
 bool ConnectionContext::turn_is_over() {
-  clock_ms = coarse_clock_ms();
+  update_turn_clock();
+  return clock_ms - turn_began_ms >= kTurnMs;
+}
+
+void ConnectionContext::update_turn_clock() {
+  advance_clock();
   if (std::exchange(timed_turn, turn) != turn) {
     turn_began_ms = clock_ms;
+    turn_sending_ms = 0;
     turn_heap = {};
   }
-  return clock_ms - turn_began_ms >= kTurnMs;
+}
+
+uint64_t ConnectionContext::advance_clock() {
+  const uint64_t before_ms = std::exchange(clock_ms, coarse_clock_ms());
+  return clock_ms - before_ms;
 }
 
 bool ConnectionContext::turn_took_much_memory() const {
@@ -40,8 +47,7 @@ bool ConnectionContext::turn_took_much_memory() const {
 }
 
 bool ConnectionContext::is_overloaded() const {
-  return !overload_queue.empty() || clock_ms - turn_began_ms >= kOverloadedTurnMs ||
-         turn_took_much_memory();
+  return !overload_queue.empty() || turn_cost_ms() >= kOverloadedTurnMs || turn_took_much_memory();
 }
 
 void ConnectionContext::record_shortage() {

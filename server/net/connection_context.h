@@ -56,15 +56,24 @@ struct ClientMemory {
 // What the connections of one listener share.
 struct ConnectionContext {
   static constexpr size_t kReadBufferBytes = size_t{256} << 10;
+  // The time budget of a turn for reading and executing requests. Local commands such as INFO run
+  // at once, so without it a pipeline of them could block the event loop for any time.
+  static constexpr uint64_t kTurnMs = 5;
 
   // True if reading, parsing and executing have used up this turn's time. The rest waits for the
   // next turn, because a leader that does not send its heartbeats in time loses its leadership.
-  // Sets `clock_ms`.
+  // Calls update_turn_clock().
   bool turn_is_over();
+  // Sets `clock_ms`. The first call in a turn starts that turn's budget.
+  void update_turn_clock();
+  // Sets `clock_ms`, and returns the time since it was last set.
+  uint64_t advance_clock();
+  // The time that the commands of this turn have taken, and that their replies will take.
+  uint64_t turn_cost_ms() const { return clock_ms - turn_began_ms + turn_sending_ms; }
   // True if the commands of this turn have allocated so much that eviction must run before more.
   bool turn_took_much_memory() const;
   // True if a connection must wait in `overload_queue` before it executes anything. Call it after
-  // turn_is_over().
+  // update_turn_clock().
   bool is_overloaded() const;
   // Records that an allocation has failed, or that the process is near its memory limit. The limits
   // of data, log and clients are independent of each other, and fragmentation has none, so this can
@@ -94,7 +103,10 @@ struct ConnectionContext {
   uint64_t clock_ms = 0;       // a coarse monotonic clock
   HeapMeter turn_heap;         // since timed_turn began
   uint64_t turn_began_ms = 0;  // of timed_turn: at its first read, or after its first command
-  size_t login_bytes = 0;      // parsed in this turn for connections that have not logged in
+  // Replies are sent at the end of the turn, so the time for those of timed_turn is predicted from
+  // what each connection's last replies took.
+  uint64_t turn_sending_ms = 0;
+  size_t login_bytes = 0;  // parsed in this turn for connections that have not logged in
   ClientMemory memory;
   uint64_t input_freed_ms = 0;    // when a large input buffer was last freed
   uint64_t no_wait_until_ms = 0;  // after a request has waited for memory in vain

@@ -383,19 +383,23 @@ void ClientListener::Impl::resume() {
 // The queue has a time budget of its own, once in a turn.
 void ClientListener::Impl::serve_overload_queue() {
   if (std::exchange(queue_served_in_turn_, context_.turn) == context_.turn) return;
-  context_.turn_is_over();
+  context_.update_turn_clock();
   context_.turn_began_ms = context_.clock_ms;
+  context_.turn_sending_ms = 0;
   do {
     context_.overload_queue.pop().proceed_from_queue();
-  } while (!context_.overload_queue.empty() && !context_.turn_is_over() &&
+    context_.advance_clock();
+  } while (!context_.overload_queue.empty() &&
+           context_.turn_cost_ms() < ConnectionContext::kTurnMs &&
            !context_.turn_took_much_memory());
-  context_.overload_queue.record_service(context_.clock_ms - context_.turn_began_ms);
+  context_.overload_queue.record_service(context_.turn_cost_ms());
 }
 
 void ClientListener::Impl::flush() {
   resume();
   const size_t count = context_.dirty.size();
   const bool moves = io_threads_ && count >= context_.options.io_threads_clients_min;
+  if (count != 0) context_.advance_clock();
   for (size_t slot = 0; slot < count; ++slot) {
     const ClientConnection* next = slot + 1 < count ? context_.dirty.at(slot + 1) : nullptr;
     if (next != nullptr) next->prefetch();  // while the system call writes

@@ -26,8 +26,11 @@ namespace raftkv::server::test {
 //   RESET    logs it out
 //   POST     is what a web browser sends
 //   SPIN n   takes n milliseconds, and gets no reply
+//   HEAVY n  replies kHeavyBytes, which take n milliseconds to send
 class ScriptedSink final : public RequestSink {
  public:
+  static constexpr size_t kHeavyBytes = 20'000;
+
   struct World {
     std::vector<std::vector<std::string>> executed;  // by all sinks, in order
     std::vector<ScriptedSink*> sinks;                // open ones, in the order of their opening
@@ -53,9 +56,9 @@ class ScriptedSink final : public RequestSink {
     if (args[0] == "AUTH") state_.authenticated = true;
     if (args[0] == "RESET") state_.authenticated = false;
     if (args[0] == "SPIN") {
-      const uint64_t end = uv_hrtime() + std::stoul(std::string(args[1])) * 1'000'000;
-      while (uv_hrtime() < end) {
-      }
+      spin(std::stoul(std::string(args[1])));
+    } else if (args[0] == "HEAVY") {
+      reply_slowly(std::stoul(std::string(args[1])));
     } else if (args[0] == "BIG") {
       reply(std::string(std::stoul(std::string(args[1])), 'b'), false);
     } else if (args[0] == "QUIT") {
@@ -94,6 +97,21 @@ class ScriptedSink final : public RequestSink {
     std::string bytes;
     bool held;
   };
+  static void spin(uint64_t ms) {
+    const uint64_t end = uv_hrtime() + ms * 1'000'000;
+    while (uv_hrtime() < end) {
+    }
+  }
+  // A long string is shared with the output, which releases it when it is sent.
+  void reply_slowly(uint64_t ms) {
+    const auto release = [ms](const std::string* sent) {
+      spin(ms);
+      delete sent;
+    };
+    const std::shared_ptr<const std::string> value(new std::string(kHeavyBytes, 'h'), release);
+    resp::ReplyWriter(output_).bulk(value, *value);
+    owner_.output_ready();
+  }
   void reply(const std::string& bytes, bool held) {
     slots_.push_back({"$" + std::to_string(bytes.size()) + "\r\n" + bytes + "\r\n", held});
     emit();

@@ -143,6 +143,28 @@ TEST_F(ListenerLimitsTest, ACheapCommandPassesTheSlowOnesOfOthersAndNobodyIsDisc
   for (size_t i = 1; i <= kClients; ++i) EXPECT_TRUE(answers(*sockets_[i], bulk("end"))) << i;
 }
 
+TEST_F(ListenerLimitsTest, RepliesThatAreSlowToSendTakeManyTurns) {
+  start();
+  constexpr size_t kClients = 30;
+  for (size_t i = 0; i < kClients; ++i) connect();
+  const auto send_all = [&] {
+    for (const auto& socket : sockets_) {
+      socket->send(request({"HEAVY", "15"}));
+      socket->step();
+    }
+  };
+  send_all();
+  ASSERT_TRUE(until([&] { return world_.executed.size() == kClients; }));
+  send_all();  // now the listener knows what each of them costs
+  size_t most = 0;
+  ASSERT_TRUE(until([&, before = kClients]() mutable {
+    most = std::max(most, world_.executed.size() - before);
+    before = world_.executed.size();
+    return before == 2 * kClients;
+  }));
+  EXPECT_LE(most, kClients / 4);
+}
+
 TEST_F(ListenerLimitsTest, AClientThatLeavesWhileItIsQueuedPopsNoElement) {
   start();
   constexpr size_t kClients = 10;
