@@ -378,9 +378,11 @@ void diagnose_memory(const ClusterStatus& cluster, const MemberStatuses& members
       fmt::format("The data take {} of the {} that {} allows", human_bytes(used),
                   human_bytes(limit), node_name(smallest->id));
   if (has_room) {
-    return all.push_back({Severity::kWarning, Rule::kMemory, 0,
-                          taken + ". A write was just refused, because it needs too much memory.",
-                          "Send smaller values or scripts, or raise maxmemory on all nodes."});
+    return all.push_back(
+        {Severity::kWarning, Rule::kMemory, 0,
+         taken + ". A command was just refused, because it needs too much memory.",
+         "Send smaller commands, or raise the limit that the client's error names: "
+         "maxmemory or maxmemory-clients, on all nodes."});
   }
   const bool full = refused || used >= limit;
   all.push_back({full ? Severity::kError : Severity::kWarning, Rule::kMemory, 0,

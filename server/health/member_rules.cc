@@ -117,6 +117,14 @@ void diagnose_process(const std::string& who, const NodeReport& report, uint64_t
                                clients_max(report)),
                    "Look for clients that leak connections (CLIENT LIST), or raise maxclients."});
   }
+  if (report.drops_clients) {
+    all.push_back({Severity::kNote, Rule::kClients, id,
+                   fmt::format("In the last minute, {} has disconnected a client whose requests or "
+                               "unread replies exceeded a limit.",
+                               who),
+                   "Its log names the client and the limit. See *Limits for clients* in "
+                   "docs/operating/configuration.md."});
+  }
 }
 
 void diagnose_certificate(uint64_t now_s, const std::string& who, const NodeReport& report,

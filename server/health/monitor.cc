@@ -174,6 +174,7 @@ NodeReport HealthMonitor::build_own_report() {
       .write_wait_us = write_wait_us(status),
       .pauses_writes = host_.services.client_pause().holds_writes(host_.node.monotonic_us()),
       .lacks_memory = lacks_memory(),
+      .drops_clients = drops_clients(),
       .tls_expiry_s = process_.tls.expiry_s,
       .tls_error = process_.tls.reload_error,
       .reload_error = process_.reload_error,
@@ -235,7 +236,7 @@ void HealthMonitor::update_followers() {
   own_.followers.clear();
   // Lists only followers that answer: a new leader does not know how long the others' logs are.
   for (const raft::PeerStatus& peer : status.peers) {
-    if (!peer.active) continue;
+    if (!responds(peer)) continue;
     own_.followers.push_back(
         {.id = peer.id, .behind = status.last - std::min(status.last, peer.match)});
   }
@@ -326,9 +327,14 @@ uint64_t HealthMonitor::write_wait_us(const raft::Status& status) {
 bool HealthMonitor::lacks_memory() {
   const auto& errors = host_.node.stats().errors;
   const auto found = errors.find("OOM");
-  const uint64_t count = found == errors.end() ? 0 : found->second;
-  if (count > std::exchange(memory_errors_, count)) memory_lacked_us_ = now_us_;
-  return memory_lacked_us_ != 0 && now_us_ < memory_lacked_us_ + kLacksMemoryUs;
+  return memory_errors_.update(found == errors.end() ? 0 : found->second, now_us_, kLacksMemoryUs);
+}
+
+bool HealthMonitor::drops_clients() {
+  const Stats& stats = host_.node.stats();
+  const uint64_t dropped =
+      stats.evicted_clients + stats.query_limit_disconnections + stats.output_limit_disconnections;
+  return dropped_clients_.update(dropped, now_us_, 2 * kHalfMinuteUs);
 }
 
 // Returns the p99 fsync latency of the last 30 to 60 s; 0 if there were fewer than 100 syncs.
@@ -351,6 +357,12 @@ void HealthMonitor::broadcast_report() {
     if (member.id != host_.cluster.self_id()) send_(member.id, message);
   }
   std::erase_if(received_, [this](const auto& one) { return !is_member(one.first); });
+}
+
+// For its first election timeout, a leader counts all followers as active. That must not revive a
+// dead one: a client that reads the topology at that moment would keep it.
+bool HealthMonitor::responds(const raft::PeerStatus& peer) const {
+  return peer.active && (peer.match != 0 || report_of(peer.id) != nullptr);
 }
 
 bool HealthMonitor::is_member(uint64_t id) const {
@@ -462,7 +474,7 @@ MemberStatus HealthMonitor::member_status(const Member& member, const raft::Stat
     result.behind_s = 0;
   }
   const auto peer = std::ranges::find(status.peers, member.id, &raft::PeerStatus::id);
-  if (peer != status.peers.end()) result.answers = peer->active;
+  if (peer != status.peers.end()) result.answers = responds(*peer);
   if (member.id == status.leader) result.answers = true;
   return result;
 }

@@ -8,6 +8,7 @@
 #include <map>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "server/command/core/host.h"
@@ -51,6 +52,19 @@ class HealthMonitor {
     uint64_t since_us = 0;
   };
 
+  // Tells whether a counter has grown lately.
+  class RecentGrowth {
+   public:
+    bool update(uint64_t count, uint64_t now_us, uint64_t window_us) {
+      if (count > std::exchange(count_, count)) until_us_ = now_us + window_us;
+      return now_us < until_us_;
+    }
+
+   private:
+    uint64_t count_ = 0;
+    uint64_t until_us_ = 0;
+  };
+
   NodeReport build_own_report();
   uint64_t rate_since_previous(uint64_t counter, uint64_t& previous) const;
   void update_members(uint64_t since_us);
@@ -61,9 +75,11 @@ class HealthMonitor {
   void update_disk_wait();
   uint64_t write_wait_us(const raft::Status& status);
   bool lacks_memory();
+  bool drops_clients();
   void broadcast_report();
   void record_history_sample(uint64_t second);
   void update_caught_up();
+  bool responds(const raft::PeerStatus& peer) const;
   bool is_member(uint64_t id) const;
   MemberStatus member_status(const Member& member, const raft::Status& status) const;
   // Returns the member's recent report; null if the member is silent.
@@ -97,8 +113,8 @@ class HealthMonitor {
   uint64_t awaited_since_us_ = 0;
   uint64_t durable_index_ = 0;
   uint64_t disk_progress_us_ = 0;  // when the disk last finished a write, or had none to do
-  uint64_t memory_errors_ = 0;     // errors with the code OOM
-  uint64_t memory_lacked_us_ = 0;  // when the last OOM error was seen, 0: never
+  RecentGrowth memory_errors_;
+  RecentGrowth dropped_clients_;
 
   // The time and the counters at the previous build_own_report(), from which rates and latencies
   // are computed.

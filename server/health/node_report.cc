@@ -44,6 +44,7 @@ enum NodeReportTag : uint8_t {
   kShardLinks,
   kFilesLost,
   kDiskContents,
+  kDropsClients,
 };
 
 // Their tags follow kFirstNumberTag, in this order. Add new ones at the end.
@@ -207,6 +208,7 @@ std::string encode_node_report(const NodeReport& report) {
   if (report.files_lost) put_field(message, kFilesLost, uint8_t{1});
   if (!report.disk_contents.empty())
     put_field(message, kDiskContents, truncate_report_text(report.disk_contents));
+  if (report.drops_clients) put_field(message, kDropsClients, uint8_t{1});
   uint8_t tag = kFirstNumberTag;
   for (const auto number : kReportNumbers) put_field(message, tag++, report.*number);
   return message;
@@ -235,6 +237,7 @@ std::optional<NodeReport> decode_node_report(std::string_view message) {
   report.repairing = flag(kRepairing);
   report.pauses_writes = flag(kPausesWrites);
   report.lacks_memory = flag(kLacksMemory);
+  report.drops_clients = flag(kDropsClients);
   report.proxy_lacks_secret = flag(kProxyLacksSecret);
   report.rolled_back = flag(kRolledBack);
   report.long_script = flag(kLongScript);

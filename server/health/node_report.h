@@ -61,7 +61,8 @@ struct NodeReport {
   uint64_t write_wait_us = 0;            // of a leader: how long its oldest write has waited
   bool pauses_writes = false;            // CLIENT PAUSE
   bool lacks_memory = false;             // it has just refused commands with the error OOM
-  bool long_script = false;              // a script has run for seconds
+  bool drops_clients = false;  // in the last minute it has closed a client at a memory limit
+  bool long_script = false;    // a script has run for seconds
   std::vector<uint64_t> unreachable_peers{};  // members that only its leader reaches
   uint64_t disk_wait_us = 0;                  // how long its disk has been stalled
   uint64_t tls_expiry_s = 0;                  // Unix time at which its certificate expires, 0: none

@@ -500,7 +500,7 @@ TEST_F(FindingsOfThree, ARefusedWriteIsAnErrorOnlyIfSmallWritesAreRefusedToo) {
   told(1).memory_bytes = 500;
   told(1).memory_max_bytes = 1000;
   told(1).lacks_memory = true;
-  EXPECT_THAT(only().what, HasSubstr("500B of the 1000B that n1 allows. A write was just refused"));
+  EXPECT_THAT(only().what, HasSubstr("500B of the 1000B that n1 allows. A command was just"));
   EXPECT_EQ(only().severity, Severity::kWarning);
   told(1).memory_bytes = 990;
   EXPECT_EQ(only().severity, Severity::kError);

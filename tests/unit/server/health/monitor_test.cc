@@ -188,6 +188,16 @@ TEST_F(MonitorTest, ALeaderUsesItsOwnViewOfWhoResponds) {
   EXPECT_TRUE(monitor.cluster().members[2].answers);
 }
 
+TEST_F(MonitorTest, ANewLeaderDoesNotReviveADeadMember) {
+  pass(60 * kSecond);
+  for (raft::PeerStatus& peer : host.status_field.peers) peer.match = 0;
+  hear(2, {});
+  pass(kSecond);
+  EXPECT_TRUE(monitor.cluster().members[1].answers);
+  EXPECT_FALSE(monitor.cluster().members[2].answers);
+  EXPECT_THAT(monitor.own().followers, SizeIs(1));
+}
+
 TEST_F(MonitorTest, AFollowerUsesTheLeadersViewOfWhoResponds) {
   host.lead(2);
   pass(kSecond);
@@ -248,6 +258,18 @@ TEST_F(MonitorTest, ReportsThatWritesAreHeldBackOrRefused) {
   EXPECT_TRUE(monitor.own().pauses_writes && monitor.own().lacks_memory);
   for (int i = 0; i < 10; ++i) pass(kSecond);
   EXPECT_FALSE(monitor.own().pauses_writes || monitor.own().lacks_memory);
+}
+
+TEST_F(MonitorTest, ReportsForAMinuteThatAClientWasDropped) {
+  const auto reported = [this] { return decode_node_report(sent.back().second)->drops_clients; };
+  pass(kSecond);
+  EXPECT_FALSE(reported());
+  host.stats_field.output_limit_disconnections = 1;
+  pass(kSecond);
+  pass(50 * kSecond);
+  EXPECT_TRUE(reported());
+  pass(10 * kSecond);
+  EXPECT_FALSE(reported());
 }
 
 TEST_F(MonitorTest, AFollowerHasCaughtUpOnceItHasWhatItsLeaderHad) {
