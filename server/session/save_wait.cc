@@ -7,10 +7,17 @@ namespace raftkv::server {
 Result<SaveWait> SaveWait::begin(Replica& replica) {
   const raft::Index applied = replica.state().applied_index();
   if (applied == 0) return std::unexpected(std::string("ERR this node has nothing to save yet"));
+  // A node that already refuses writes still saves, because that may be the last chance.
+  const SnapshotStatus& status = replica.snapshot_status();
+  if (status.index < applied && replica.dataset().snapshots().snapshot_would_stop_writes() &&
+      !replica.consensus().ports().disk_full()) {
+    return std::unexpected(
+        "ERR a snapshot could leave this node too little disk space for writes; enlarge its disk");
+  }
   // If the newest snapshot is up to date, the request takes no new one, but updates LASTSAVE.
-  if (replica.snapshot_status().index >= applied) replica.dataset().request_snapshot();
+  if (status.index >= applied) replica.dataset().request_snapshot();
   replica.dataset().expedite_snapshot(applied);
-  return SaveWait(applied, replica.snapshot_status().failures);
+  return SaveWait(applied, status.failures);
 }
 
 bool SaveWait::over(Replica& replica) {

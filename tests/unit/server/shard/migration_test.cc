@@ -194,6 +194,7 @@ TEST_F(Handoff, TakesNoSnapshotThatWouldFillTheDiskOfTheSource) {
     ASSERT_TRUE(mover.send("PSYNC ? -1 SLOTS 0-8191"));
     run_ms(200);
     EXPECT_THAT(mover.take(), HasSubstr("too little disk space"));
+    EXPECT_THAT(ask(s, "SAVE"), HasSubstr("too little disk space")) << "nor does a backup";
     EXPECT_EQ(snapshots.status().index, 0U);
   }
 }
