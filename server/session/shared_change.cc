@@ -129,8 +129,8 @@ bool ForwardedWrite::over(Replica& replica) {
     return timed_out;
   }
   if (reply->bytes.starts_with('-')) error_ = error_of(*reply);
-  if (!is_redirect(error_)) return true;
-  // A deposed leader's refusal may arrive before this node learns of the new term.
+  if (!is_redirect(error_) || reply->ticket.term == term_) return true;
+  // The refusal may arrive before this node learns of the new term.
   must_restart_ = replica.consensus().term() != term_;
   return must_restart_ || timed_out;
 }

@@ -64,7 +64,8 @@ void SharedChanges::answer(const Request& request, const Reply& reply) {
   std::string message(1, static_cast<char>(SideMessageType::kSharedChangeReply));
   put_varint(message, request.id);
   put_varint(message, reply.shared_version);
-  put_varint(message, reply.ticket.term);
+  // The term tells a follower whether a refusal comes from a leader that was replaced.
+  put_varint(message, request.is_from_follower() ? consensus_.term() : reply.ticket.term);
   put_varint(message, reply.ticket.number);
   message += reply.bytes;
   if (request.is_from_follower())
