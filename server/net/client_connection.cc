@@ -25,6 +25,9 @@ constexpr size_t kReplyBytesPerLoginByte = 8;
 // are on their way to it. The time is short because a client that crashed looks the same.
 constexpr uint64_t kHalfClosedMs = 1000;
 constexpr uint64_t kLingerMs = 1000;
+// While a relay still holds replies for a client that reads nothing.
+constexpr uint64_t kLingerWithRepliesMs = 10'000;
+constexpr uint64_t kSilentRelayMs = 1000;
 constexpr uint64_t kQuietMs = 2000;
 constexpr uint64_t kGuessPauseMs = 1000;
 // A client that only logs in and sends one request would cost more to move than to serve.
@@ -182,7 +185,7 @@ void ClientConnection::on_input_end(int status) {
   deadline_ms_ = uv_now(context_.loop) + kHalfClosedMs;
   if (sink_->awaits_element()) return close();
   if (!is_execution_paused()) no_more_requests();
-  if (has_no_more_work() && sink_->output().empty() && !output_.busy()) close();
+  if (has_no_more_work() && sink_->output().empty() && !output_.busy()) finish();
 }
 
 // --- requests ---------------------------------------------------------------------------------
@@ -206,13 +209,14 @@ void ClientConnection::execute_from(std::string_view input, bool shared, bool ma
   account_memory();
   if (turn_over || !sink_->output().empty() || phase_ != Phase::kOpen) mark_dirty();
   if (!is_execution_paused() && input_.size() > context_.options.query_buffer_bytes_max) {
-    LOG_EVERY_T(WARNING, 1) << "client " << name_in_log(state())
-                            << " closed: its request takes more than "
-                            << context_.options.query_buffer_bytes_max
-                            << " bytes (client-query-buffer-limit)";
-    ++context_.stats->query_limit_disconnections;
+    record_large_request("its requests take more than client-query-buffer-limit allows");
     kill();
   }
+}
+
+void ClientConnection::record_large_request(std::string_view reason) {
+  ++context_.stats->query_limit_disconnections;
+  LOG_EVERY_T(WARNING, 1) << "client " << name_in_log(state()) << " closed: " << reason;
 }
 
 // Executes at least one command if that is possible, so that no connection waits for ever. One that
@@ -253,7 +257,7 @@ bool ClientConnection::execute_next(std::string_view& input) {
       return true;
     case resp::ParseStatus::kError:
       input.remove_prefix(input.size());
-      if (parser.too_large()) ++context_.stats->query_limit_disconnections;
+      if (parser.too_large()) record_large_request(parser.error());
       sink_->protocol_error(parser.error());
       no_more_requests();
       return false;
@@ -390,6 +394,19 @@ void ClientConnection::account_memory() {
         now.buffers + socket_bytes_ + (tls ? tls->memory() - tls->input_memory() : 0);
   }
   context_.set_memory(memory_, now);
+  set_delayed(unsent >= context_.options.output_bytes_soft && is_delayed_by_relay());
+}
+
+// A relay reports when its client does not read. A relay that is silent must not hold publishers.
+bool ClientConnection::is_delayed_by_relay() const {
+  return stream_ == &multiplexed_ && sink_->awaits_messages() &&
+         multiplexed_.buffered_output() == 0 &&
+         uv_now(context_.loop) - output_.last_send_progress_ms() < kSilentRelayMs;
+}
+
+void ClientConnection::set_delayed(bool delayed) {
+  if (std::exchange(delayed_, delayed) == delayed) return;
+  context_.delayed_subscribers += delayed ? 1 : -1;
 }
 
 void ClientConnection::trim() {
@@ -431,8 +448,8 @@ void ClientConnection::write_replies() {
   if (hung_up_ || (killed_ && gets_pushes)) return close();
   if (sink_->overrun()) {
     LOG_EVERY_T(WARNING, 1) << "client " << name_in_log(state())
-                            << " closed: it reads its messages too slowly, or all clients "
-                            << "together have no memory left for them (maxmemory-clients)";
+                            << " closed: its unread messages exceed client-output-buffer-limit, "
+                            << "or do not fit into maxmemory-clients";
     return close_for_output();
   }
   if (output_.exceeds_limit(*sink_)) return close_for_output();
@@ -488,10 +505,11 @@ bool ClientConnection::has_no_more_work() const {
 }
 
 // Ends the connection once all replies are sent: closes it, or lingers if the client may still
-// send.
+// send. It also lingers until a relay has passed the replies on, which are counted until then.
 void ClientConnection::finish() {
   if (phase_ == Phase::kLingering) return;
-  if (input_ended_ || !linger_) return close();
+  const bool relayed = stream_ == &multiplexed_ && !multiplexed_.has_hung_up();
+  if (!linger_ || (input_ended_ && !(relayed && logged_in_))) return close();
   phase_ = Phase::kLingering;
   sink_->stop_listening();
   deadline_ms_ = uv_now(context_.loop) + kLingerMs;
@@ -515,6 +533,7 @@ void ClientConnection::close() {
   const bool drops_replies = output_.busy() || (!in_order && multiplexed_.buffered_output() != 0);
   phase_ = Phase::kClosed;
   context_.set_memory(memory_, {});
+  set_delayed(false);
   if (dirty_slot_ != DirtyConnections::kNone) context_.dirty.remove(dirty_slot_);
   if (queued_) context_.overload_queue.remove(*queued_);
   if (!logged_in_) context_.not_logged_in.remove(*this);
@@ -543,7 +562,8 @@ void ClientConnection::housekeep() {
   const bool delivering = logged_in_ && (output_.busy() || multiplexed_.buffered_output() != 0);
   const bool awaits_turn = queued_ || can_proceed();
   if ((input_ended_ && !delivering && !awaits_turn) || phase_ == Phase::kLingering) {
-    if (now >= deadline_ms_ && now - output_.last_send_progress_ms() >= kHalfClosedMs) close();
+    const uint64_t patience_ms = delivering ? kLingerWithRepliesMs : kHalfClosedMs;
+    if (now >= deadline_ms_ && now - output_.last_send_progress_ms() >= patience_ms) close();
     return;
   }
   if (output_.stalled(sink_->state()) || output_.exceeds_limit(*sink_)) return close_for_output();

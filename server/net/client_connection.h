@@ -113,6 +113,7 @@ class ClientConnection final : public SessionOwner, private DuplexStream::Owner 
   void execute_from(std::string_view input, bool shared, bool may_queue = true);
   bool execute_some(std::string_view& input);
   bool execute_next(std::string_view& input);
+  void record_large_request(std::string_view reason);
   void on_login();
   void end_pause_after_guess(uint64_t now_ms);
   void hang_up();
@@ -128,6 +129,8 @@ class ClientConnection final : public SessionOwner, private DuplexStream::Owner 
   void on_output_progress() override;
   void on_closed() override;
   void account_memory();
+  bool is_delayed_by_relay() const;
+  void set_delayed(bool delayed);
   size_t free_client_memory() const;
   void close_for_output();
   bool has_no_more_work() const;
@@ -153,6 +156,7 @@ class ClientConnection final : public SessionOwner, private DuplexStream::Owner 
   bool throttled_ = false;    // execution stopped at a limit, with input left
   bool logged_in_ = false;    // or needs no password. Stays true after RESET
   bool was_queued_ = false;   // its pending input has waited in the overload queue
+  bool delayed_ = false;      // it counts for ConnectionContext::delayed_subscribers
   bool killed_ = false;
   bool hung_up_ = false;      // killed, and the output is not sent
   bool input_ended_ = false;  // the client sends no more

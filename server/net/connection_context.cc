@@ -61,7 +61,9 @@ size_t ConnectionContext::buffer_limit() const {
 }
 
 std::string name_in_log(const ClientState& client) {
-  return "id=" + std::to_string(client.id) + " addr=" + client.address;
+  // A client chooses its name, and with it the length of the line.
+  const std::string name = client.name.empty() ? "" : " name=" + client.name.substr(0, 64);
+  return "id=" + std::to_string(client.id) + " addr=" + client.address + name;
 }
 
 }  // namespace raftkv::server

@@ -111,13 +111,14 @@ struct ConnectionContext {
   uint64_t input_freed_ms = 0;    // when a large input buffer was last freed
   uint64_t no_wait_until_ms = 0;  // after a request has waited for memory in vain
   uint64_t shortage_until_ms = 0;
-  bool output_is_scarce = false;  // unsent replies take memory that other clients need
+  size_t delayed_subscribers = 0;  // ClientListener::has_delayed_subscribers()
+  bool output_is_scarce = false;   // unsent replies take memory that other clients need
   DirtyConnections dirty;
   FairQueue<ClientConnection> overload_queue;
   ShedQueue<ClientConnection> not_logged_in;
 };
 
-// "id=7 addr=127.0.0.1:51234"
+// "id=7 addr=127.0.0.1:51234 name=worker"
 std::string name_in_log(const ClientState& client);
 
 }  // namespace raftkv::server

@@ -446,7 +446,7 @@ void ClientListener::Impl::evict_clients() {
   };
   while (size_of(all) > limit) {
     ClientConnection& largest = *std::ranges::max_element(clients_, {}, rank)->second;
-    LOG_EVERY_T(WARNING, 1) << "client id=" << largest.id() << " addr=" << largest.state().address
+    LOG_EVERY_T(WARNING, 1) << "client " << name_in_log(largest.state())
                             << " closed: its buffers take " << size_of(largest.memory())
                             << " bytes, and those of all clients more than " << limit
                             << " (maxmemory-clients)";
@@ -592,6 +592,9 @@ void ClientListener::flush() {
 }
 bool ClientListener::has_pending_work() const {
   return !impl_->context().dirty.empty() || !impl_->context().overload_queue.empty();
+}
+bool ClientListener::has_delayed_subscribers() const {
+  return impl_->context().delayed_subscribers != 0;
 }
 const DurationHistogram& ClientListener::reply_times() const {
   return impl_->context().reply_times;

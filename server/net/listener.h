@@ -81,6 +81,8 @@ class ClientListener {
   void flush();
   // After flush(): true if there is more work at once, so that the loop must not sleep.
   bool has_pending_work() const;
+  // True if messages pile up for a subscriber because its relay, and not the subscriber, is slow.
+  bool has_delayed_subscribers() const;
 
   // How long clients have waited, from a request until its reply was written. A pipeline counts
   // once, from its first request to its last reply. Requests that are answered at once do not

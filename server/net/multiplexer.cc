@@ -290,6 +290,9 @@ void MultiplexedStream::serve() {
     grant_credit();
     if (!closing_) owner_->on_buffered();
   }
+  // After the ends of both directions, the relay closes the stream when it has sent everything.
+  if (!closing_ && input_ended_ && output_ended_ && hung_up_ && !is_relay())
+    return owner_->on_input_end(UV_EOF);
   if (closing_ || input_ended_) return;
   if (!input_.empty() && reading_) schedule();
   report_end();

@@ -64,6 +64,9 @@ bool Server::end_replica_turns() {
     client_ports_.propagate_leader_change();
     flush_peers();
     client_ports_.listener().flush();
+    const bool relay_is_behind = client_ports_.listener().has_delayed_subscribers();
+    // Publishers that have waited resume in the next turn.
+    more |= replica_->pub_sub().set_relay_is_behind(relay_is_behind) && !relay_is_behind;
     // Commands that waited may have run while replies were sent.
     if (!replica_->consensus().in_turn()) return more;
   }

@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <optional>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "server/command/pubsub/subscriptions.h"
@@ -40,8 +41,12 @@ class PubSub final : private GatedOutput {
   void publish(Publication publication, Gate gate);
   // True if clients must wait before they publish more.
   bool full() const {
-    return member_bus_.sender.full() || shard_bus_.sender.full() || held_bytes_ >= held_bytes_max_;
+    return member_bus_.sender.full() || shard_bus_.sender.full() ||
+           held_bytes_ >= held_bytes_max_ || relay_is_behind_;
   }
+  // Whether messages for a subscriber wait for its I/O thread or proxy, and not for the subscriber.
+  // Returns the previous value.
+  bool set_relay_is_behind(bool behind) { return std::exchange(relay_is_behind_, behind); }
   // True if messages are in flight to a member that is not known to be down.
   bool awaits_acks() const {
     return member_bus_.sender.awaits_acks() || shard_bus_.sender.awaits_acks();
@@ -117,6 +122,7 @@ class PubSub final : private GatedOutput {
   std::vector<HeldPublication> held_;  // for the other members
   size_t held_bytes_ = 0;
   bool is_member_ = false;
+  bool relay_is_behind_ = false;
 };
 
 }  // namespace raftkv::server

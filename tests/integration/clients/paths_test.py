@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import os
+import select
 import socket
 import tempfile
 import time
@@ -70,6 +71,27 @@ class AnyPath:
         self.assertLess(int(readers[0].call("GET", "turns")) - before, 90)
         for _ in range(2 * slow_commands):
             busy.read()
+
+    def test_a_subscriber_that_reads_at_once_keeps_up_with_many_publishers(self):
+        """One thread serves all sockets, and the subscriber first. So the subscriber is never the slower side."""
+        subscriber = self.connect(receive_buffer=4 << 20)
+        subscriber.call("SUBSCRIBE", "news")
+        text, times = bytes(500_000), 40
+        publishers = {self.connect().socket: times for _ in range(6)}
+        missing = len(publishers) * times * len(encode("message", "news", text))
+        ready, buffer = list(publishers), bytearray(4 << 20)
+        while missing:
+            for publisher in ready:
+                if publishers[publisher]:
+                    publishers[publisher] -= 1
+                    publisher.sendall(encode("PUBLISH", "news", text))
+            ready, _, _ = select.select([subscriber.socket, *publishers], [], [], 20 * TIME_FACTOR)
+            self.assertTrue(ready, "nothing arrives")
+            while select.select([subscriber.socket], [], [], 0)[0]:
+                received = subscriber.socket.recv_into(buffer)
+                self.assertNotEqual(received, 0, "the subscriber was disconnected")
+                missing -= received
+            ready = [publisher for publisher in ready if publisher in publishers and publisher.recv(100)]
 
     def test_a_command_that_registers_too_many_names_is_refused(self):
         names = range(250_000)

@@ -1,5 +1,6 @@
 // Clients whose sockets are in I/O threads.
 #include <gtest/gtest.h>
+#include <sys/socket.h>
 
 #include <string>
 
@@ -94,6 +95,24 @@ TEST_F(IoThreadsTest, EachSideLearnsThatTheOtherHasClosed) {
   listener_->kill(world_.sinks.back()->state().id);
   EXPECT_TRUE(until([&] { return killed.ended; }));
   EXPECT_FALSE(killed.was_reset);
+}
+
+TEST_F(IoThreadsTest, AConnectionThatEndsInOrderStaysUntilItsThreadHasSentTheReplies) {
+  constexpr size_t kBytes = 900'000;  // fits into the stream's window
+  start();
+  Socket& client = connect(16 << 10);
+  echo(client);
+  const int send_buffer = 16 << 10;
+  ASSERT_EQ(setsockopt(descriptor(), SOL_SOCKET, SO_SNDBUF, &send_buffer, sizeof send_buffer), 0);
+  client.reading = false;
+  client.send(request({"BIG", std::to_string(kBytes)}) + request({"QUIT"}));
+  const uint64_t later_ms = now_ms() + 2500;
+  ASSERT_TRUE(until([&] { return now_ms() >= later_ms; }));
+  EXPECT_EQ(world_.sinks.size(), 1U);
+  EXPECT_GT(listener_->buffers().total, kBytes / 2);
+  client.reading = true;
+  EXPECT_TRUE(answers(client, bulk(std::string(kBytes, 'b')) + bulk("OK")));
+  EXPECT_TRUE(until([&] { return world_.sinks.empty(); }));
 }
 
 TEST_F(IoThreadsTest, AStopWaitsUntilTheThreadsHaveSentTheLastReplies) {
