@@ -23,6 +23,16 @@ std::string with_login_advice(const Error& error) {
 
 // --- one shard -----------------------------------------------------------------------------------
 
+std::chrono::milliseconds monotonic_ms() {
+  return std::chrono::duration_cast<std::chrono::milliseconds>(Clock::now().time_since_epoch());
+}
+
+Result<ShardReport> read_shard_report(ClusterClient& shard) {
+  const std::chrono::milliseconds asked_at = monotonic_ms();
+  const auto reply = RAFTKV_TRY(shard.command({"RAFT.SHARD", "STATE"}, Retry::kRead));
+  return parse_shard_report(reply, asked_at, monotonic_ms());
+}
+
 Result<ShardAdmin> ShardAdmin::open(std::vector<Address> nodes, std::chrono::milliseconds timeout) {
   const ClientOptions options{.command_timeout = timeout};
   ClusterClient seed(fastest_first(nodes, timeout), options);
@@ -60,17 +70,8 @@ Result<> ShardAdmin::wait_until(const std::function<bool(const ShardReport&)>& d
     RAFTKV_TRY(refresh());
     if (done(report_)) return {};
     if (Clock::now() >= deadline) return error(missing);
-    // Polls: a shard has no command that waits for its gossip or its trim.
-    std::this_thread::sleep_for(std::chrono::milliseconds(10));
+    std::this_thread::sleep_for(kShardPollInterval);
   }
-}
-
-Result<> ShardAdmin::wait_for_trim(const std::function<void()>& show) {
-  const auto is_done = [&show](const ShardReport& report) {
-    if (report.record.trimming) show();
-    return !report.record.trimming;
-  };
-  return wait_until(is_done, std::chrono::hours(1), "is still deleting the keys of foreign slots");
 }
 
 Result<Reply> ShardAdmin::call(std::vector<std::string> args) {
@@ -88,11 +89,6 @@ Result<std::string> ShardAdmin::setting(const std::string& name) {
   const auto reply = RAFTKV_TRY(call({"CONFIG", "GET", name}));
   if (reply.elements.size() != 2) return error("has no setting " + name);
   return reply.elements[1].text;
-}
-
-std::unexpected<Error> ShardAdmin::error(std::string_view predicate) const {
-  return std::unexpected<Error>(
-      fmt::format("shard {} ({}) {}", number(), nodes().front().to_string(), predicate));
 }
 
 Result<> check_compatible(ShardAdmin& cluster, ShardAdmin& model) {
@@ -230,20 +226,6 @@ Result<> DeploymentAdmin::teach(const Topology& topology) {
     RAFTKV_TRY(shard->learn(topology));
   }
   return {};
-}
-
-// --- texts ---------------------------------------------------------------------------------------
-
-std::string slots_text(const SlotSet& slots) {
-  constexpr size_t kBytesMax = 60;
-  const std::string text = slots.text();
-  if (text.size() <= kBytesMax) return text.empty() ? "none" : text;
-  return text.substr(0, text.rfind(',', kBytesMax)) + ",...";
-}
-
-std::string memory_text(int64_t bytes) {
-  const double mib = static_cast<double>(bytes) / (1 << 20);
-  return mib < 1024 ? fmt::format("{:.1f} MiB", mib) : fmt::format("{:.1f} GiB", mib / 1024);
 }
 
 std::string random_id(size_t digits) {

@@ -13,9 +13,15 @@
 
 #include "base/error.h"
 #include "client/admin/info_text.h"
-#include "client/shards/shard_report.h"
+#include "client/cluster_client.h"
+#include "client/shards/core/shard_report.h"
 
 namespace raftkv::client {
+
+// The clock of a ShardReport.
+std::chrono::milliseconds monotonic_ms();
+// A linearizable read, which any member answers. Needs the permission for RAFT.SHARD.
+Result<ShardReport> read_shard_report(ClusterClient& shard);
 
 class ShardAdmin {
  public:
@@ -35,16 +41,15 @@ class ShardAdmin {
   // Refreshes until `done` holds. `missing` completes "shard 2 ..." if it does not in time.
   Result<> wait_until(const std::function<bool(const ShardReport&)>& done,
                       std::chrono::milliseconds limit, std::string_view missing);
-  // Waits for as long as the shard deletes hidden keys, and calls `show` meanwhile.
-  Result<> wait_for_trim(const std::function<void()>& show);
   // The command must be idempotent: it is retried after an unknown outcome.
   Result<Reply> call(std::vector<std::string> args);
   Result<> learn(const Topology& topology);
   Result<std::string> setting(const std::string& name);
 
   ClusterClient& client() { return *client_; }
-  // "shard 2 (10.0.0.4:7001) " and `predicate`.
-  std::unexpected<Error> error(std::string_view predicate) const;
+  std::unexpected<Error> error(std::string_view predicate) const {
+    return report_.error(predicate);
+  }
 
  private:
   ShardAdmin() = default;
@@ -92,10 +97,6 @@ class DeploymentAdmin {
   std::string outdated_nodes_;
 };
 
-// The slots as messages show them: a long list is cut.
-std::string slots_text(const SlotSet& slots);
-// "1.5 GiB"
-std::string memory_text(int64_t bytes);
 // Hexadecimal digits.
 std::string random_id(size_t digits);
 

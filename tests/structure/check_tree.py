@@ -60,6 +60,8 @@ MAY_INCLUDE = {
         # migrate slices and compares values, and reads a replication stream.
         *("storage/data/container.h", "storage/data/type/", "resp/request_parser.h"),
     ),
+    # The simulator runs the mover's state machines, so they use no connection.
+    "client/shards/core": ("client/shards/core/", "client/reply.h"),
     "tests": ("tests/", "server/", "raft/", "storage/", "resp/", "client/"),
 }
 # The folders of server/ are layers, listed from the bottom up. A file may include its own layer and those below it.

@@ -7,7 +7,7 @@
 #include "client/cli/commands/commands.h"
 #include "client/cli/output/console_reporter.h"
 #include "client/cli/output/json_text.h"
-#include "client/shards/mover.h"
+#include "client/shards/resharder.h"
 
 namespace raftkv::client {
 namespace {
@@ -47,7 +47,7 @@ class ReshardCommand : public CliCommand {
   virtual Result<> read_arguments() { return {}; }
   virtual Result<MovePlan> plan(DeploymentAdmin& deployment) = 0;
   // Returns the last line of the output.
-  virtual Result<std::string> finish(Mover&, size_t slots) {
+  virtual Result<std::string> finish(Resharder&, size_t slots) {
     return fmt::format("{} slots {}.", slots, dry_run_ ? "would move" : "have moved");
   }
 
@@ -65,12 +65,12 @@ class ReshardCommand : public CliCommand {
 
  private:
   Result<std::string> reshard(DeploymentAdmin& deployment, Reporter& reporter, bool json) {
-    Mover mover(deployment, options_, reporter);
+    Resharder resharder(deployment, options_, reporter);
     const auto moves = plan(deployment);
-    RAFTKV_TRY(moves ? mover.check(*moves) : without_value(moves));
+    RAFTKV_TRY(moves ? resharder.check(*moves) : without_value(moves));
     size_t slots = 0;
     for (const SlotMove& move : *moves) {
-      const auto outcome = RAFTKV_TRY(dry_run_ ? MoveOutcome() : mover.move(move));
+      const auto outcome = RAFTKV_TRY(dry_run_ ? MoveOutcome() : resharder.move(move));
       slots += move.slots.size();
       moves_.push_back({{"from", move.from}, {"to", move.to}, {"slots", move.slots.text()}});
       std::string line = move_text(move);
@@ -85,10 +85,10 @@ class ReshardCommand : public CliCommand {
       }
       if (!json) reporter.result(line);
     }
-    if (auto settled = dry_run_ ? Result<>() : mover.settle(); !settled)
+    if (auto settled = dry_run_ ? Result<>() : resharder.settle(); !settled)
       return std::unexpected((slots != 0 ? "the slots have moved, but " : "") +
                              settled.error().text);
-    return finish(mover, slots);
+    return finish(resharder, slots);
   }
 
   nlohmann::json moves_ = nlohmann::json::array();
@@ -166,10 +166,10 @@ class ShardsRemoveCommand : public ReshardCommand {
         has_slots ? "run raftkv-cli shards replace first" : "give --force: it has no slots"));
   }
 
-  Result<std::string> finish(Mover& mover, size_t) override {
-    RAFTKV_TRY(mover.check_last_handoffs(number_));
+  Result<std::string> finish(Resharder& resharder, size_t) override {
+    RAFTKV_TRY(resharder.check_last_handoffs(number_));
     if (dry_run_) return fmt::format("Shard {} would be removed.", number_);
-    RAFTKV_TRY(mover.retire(number_));
+    RAFTKV_TRY(resharder.retire(number_));
     return fmt::format("Shard {} is removed. Its nodes can be stopped now.", number_);
   }
 
@@ -193,10 +193,10 @@ class ShardsAbortCommand : public ReshardCommand {
     return MovePlan();
   }
 
-  Result<std::string> finish(Mover& mover, size_t) override {
-    const auto slots = dry_run_ ? importing_ : mover.abort_all();
+  Result<std::string> finish(Resharder& resharder, size_t) override {
+    const auto slots = dry_run_ ? importing_ : resharder.abort_all();
     Result<> done = without_value(slots);
-    if (done && !dry_run_) done = mover.settle();
+    if (done && !dry_run_) done = resharder.settle();
     if (done) done = unasked_;
     if (!done) return std::unexpected(done.error());
     if (slots->empty()) return "No migration runs.";

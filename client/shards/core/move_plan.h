@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <string>
 #include <vector>
 
 #include "base/shard/topology.h"
@@ -14,6 +15,9 @@ struct SlotMove {
   uint32_t to = 0;
   SlotSet slots{};
 };
+// "shard 1 -> 4  slots 4096-5460"
+std::string move_text(const SlotMove& move);
+
 // At most one move for each pair of shards, because each costs a snapshot of its source.
 using MovePlan = std::vector<SlotMove>;
 

@@ -1,7 +1,11 @@
-#include "client/shards/move_plan.h"
+#include "client/shards/core/move_plan.h"
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <map>
+
+#include "client/shards/core/shard_report.h"
 
 namespace raftkv::client {
 namespace {
@@ -41,6 +45,10 @@ MovePlan plan_to_reach(const Topology& topology, SlotCounts goals) {
 }
 
 }  // namespace
+
+std::string move_text(const SlotMove& move) {
+  return fmt::format("shard {} -> {}  slots {}", move.from, move.to, slots_text(move.slots));
+}
 
 MovePlan plan_move(const Topology& topology, const SlotSet& slots, uint32_t to) {
   MovePlan plan;

@@ -1,29 +1,24 @@
-// Moves slots between the shards of a deployment, and ends migrations. It stores nothing, and may
-// die at any moment.
+// What raftkv-cli shards does with the slots of a deployment: checks and makes moves, ends
+// migrations, and removes shards. It stores nothing, and may die at any moment.
 #pragma once
 
 #include <cstdint>
-#include <string>
 
 #include "base/error.h"
 #include "client/admin/reporter.h"
-#include "client/shards/migration_attempt.h"
-#include "client/shards/move_plan.h"
+#include "client/shards/core/migration_attempt.h"
+#include "client/shards/mover_loop.h"
 
 namespace raftkv::client {
 
-// "shard 1 -> 4  slots 4096-5460"
-std::string move_text(const SlotMove& move);
-
-class Mover {
+class Resharder {
  public:
-  Mover(DeploymentAdmin& deployment, const MoverOptions& options, Reporter& reporter)
+  Resharder(DeploymentAdmin& deployment, const MoverOptions& options, Reporter& reporter)
       : deployment_(deployment), options_(options), reporter_(reporter) {}
 
   // Fails if a move of the plan would. Changes nothing.
   Result<> check(const MovePlan& plan);
-  // Begins again after a failover. Returns when the target serves the slots. After an error, the
-  // target keeps none of their keys, unless a shard can't be reached.
+  // Runs a Mover (core/mover.h) to its end.
   Result<MoveOutcome> move(const SlotMove& move);
   // Returns when all shards that answer have the same slot map, and no hidden keys.
   Result<> settle();
@@ -36,13 +31,9 @@ class Mover {
 
  private:
   Result<> check_room(ShardAdmin& target, int64_t bytes) const;
-  Result<> check_no_other_mover(const SlotSet& own);
+  Result<> check_no_other_mover();
   Result<> revoke(uint32_t number);
   Result<> abort_import(ShardAdmin& target);
-  Result<> prepare(ShardAdmin& source, ShardAdmin& target, const SlotSet& own);
-  Result<> refresh_patiently(ShardAdmin& shard) const;
-  Result<> hand_over(const SlotMove& move, ShardAdmin& source, ShardAdmin& target,
-                     MoveOutcome& outcome);
 
   DeploymentAdmin& deployment_;
   const MoverOptions& options_;

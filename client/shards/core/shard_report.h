@@ -1,14 +1,21 @@
 // What a shard says about itself (RAFT.SHARD STATE; docs/internals/shards.md).
 #pragma once
 
+#include <chrono>
 #include <cstdint>
+#include <string>
+#include <string_view>
 #include <vector>
 
+#include "base/address.h"
 #include "base/error.h"
 #include "base/shard/topology.h"
-#include "client/cluster_client.h"
+#include "client/reply.h"
 
 namespace raftkv::client {
+
+// A shard has no command that waits for its gossip or its trim, so clients poll.
+inline constexpr std::chrono::milliseconds kShardPollInterval{10};
 
 struct ShardReport {
   uint32_t number = 0;
@@ -27,12 +34,25 @@ struct ShardReport {
   int64_t plain_clients = 0;  // at its standalone or Sentinel port
   bool requires_password = false;
   bool has_own_password = false;  // from its settings, so other shards do not get it
+  // On the reader's monotonic clock. The shard has read `time_ms` between the two.
+  std::chrono::milliseconds asked_at{0};
+  std::chrono::milliseconds answered_at{0};
+
+  // True if all `slots` have this epoch in its map.
+  bool has_epoch(const SlotSet& slots, uint64_t epoch) const;
+  // "shard 2 (10.0.0.4:7001) " and `predicate`.
+  std::unexpected<Error> error(std::string_view predicate) const;
 };
 
-// A linearizable read, which any member answers. Needs the permission for RAFT.SHARD.
-Result<ShardReport> read_shard_report(ClusterClient& shard);
+Result<ShardReport> parse_shard_report(const Reply& reply, std::chrono::milliseconds asked_at,
+                                       std::chrono::milliseconds answered_at);
 
 // The client addresses of a shard's nodes, the last known leader first.
 std::vector<Address> client_addresses(const ShardInfo& shard);
+
+// The slots as messages show them: a long list is cut.
+std::string slots_text(const SlotSet& slots);
+// "1.5 GiB"
+std::string memory_text(int64_t bytes);
 
 }  // namespace raftkv::client

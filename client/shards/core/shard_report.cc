@@ -1,4 +1,6 @@
-#include "client/shards/shard_report.h"
+#include "client/shards/core/shard_report.h"
+
+#include <fmt/format.h>
 
 #include <map>
 #include <string_view>
@@ -6,8 +8,17 @@
 
 namespace raftkv::client {
 
-Result<ShardReport> read_shard_report(ClusterClient& shard) {
-  const auto reply = RAFTKV_TRY(shard.command({"RAFT.SHARD", "STATE"}, Retry::kRead));
+bool ShardReport::has_epoch(const SlotSet& slots, uint64_t epoch) const {
+  return (slots - record.topology.slots.slots_at(epoch)).empty();
+}
+
+std::unexpected<Error> ShardReport::error(std::string_view predicate) const {
+  return std::unexpected<Error>(fmt::format("shard {} ({}) {}", number,
+                                            client_addresses(self).front().to_string(), predicate));
+}
+
+Result<ShardReport> parse_shard_report(const Reply& reply, std::chrono::milliseconds asked_at,
+                                       std::chrono::milliseconds answered_at) {
   std::map<std::string_view, Reply> fields;
   for (size_t i = 0; i + 1 < reply.elements.size(); i += 2)
     fields.emplace(reply.elements[i].text, reply.elements[i + 1]);
@@ -33,7 +44,9 @@ Result<ShardReport> read_shard_report(ClusterClient& shard) {
                      .cross_slot_calls = fields["cross_slot_calls"].integer,
                      .plain_clients = fields["plain_clients"].integer,
                      .requires_password = fields["password"].text != "none",
-                     .has_own_password = fields["password"].text == "own"};
+                     .has_own_password = fields["password"].text == "own",
+                     .asked_at = asked_at,
+                     .answered_at = answered_at};
 }
 
 std::vector<Address> client_addresses(const ShardInfo& shard) {
@@ -43,6 +56,18 @@ std::vector<Address> client_addresses(const ShardInfo& shard) {
                      {node.client_host, node.client_port});
   }
   return addresses;
+}
+
+std::string slots_text(const SlotSet& slots) {
+  constexpr size_t kBytesMax = 60;
+  const std::string text = slots.text();
+  if (text.size() <= kBytesMax) return text.empty() ? "none" : text;
+  return text.substr(0, text.rfind(',', kBytesMax)) + ",...";
+}
+
+std::string memory_text(int64_t bytes) {
+  const double mib = static_cast<double>(bytes) / (1 << 20);
+  return mib < 1024 ? fmt::format("{:.1f} MiB", mib) : fmt::format("{:.1f} GiB", mib / 1024);
 }
 
 }  // namespace raftkv::client
