@@ -114,6 +114,8 @@ class SimCluster {
     uint64_t compared_handoffs = 0;  // of these, with the keys of source and target compared
     uint64_t refused_handoffs = 0;
     uint64_t dead_movers = 0;
+    uint64_t finished_moves = 0;
+    uint64_t repeated_attempts = 0;
     uint64_t added_shards = 0;
     uint64_t removed_shards = 0;
     uint64_t wrong_shards = 0;  // commands in sessions that went on to another shard

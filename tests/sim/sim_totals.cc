@@ -89,6 +89,8 @@ constexpr Count kShards[] = {
     {&Totals::compared_handoffs, "with their keys compared"},
     {&Totals::refused_handoffs, "refused"},
     {&Totals::dead_movers, "movers that died"},
+    {&Totals::finished_moves, "that finished"},
+    {&Totals::repeated_attempts, "repeated attempts"},
     {&Totals::added_shards, "shards added"},
     {&Totals::removed_shards, "removed"},
     {&Totals::wrong_shards, "replies WRONGSHARD"},

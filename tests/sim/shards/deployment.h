@@ -2,7 +2,9 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
+#include <utility>
 #include <vector>
 
 #include "base/shard/topology.h"
@@ -37,6 +39,8 @@ struct Deployment {
   SlotMap decided;       // the merge of all committed slot maps
   uint32_t joined = 0;   // the shards up to this one have answered JOIN
   uint32_t leaving = 0;  // the operator wants to remove this shard; 0: none
+  // By shard and first slot of a block: the last epoch in which that shard has owned it.
+  std::map<std::pair<uint32_t, uint16_t>, uint64_t> owned_epochs;
   SimCluster::Totals totals;
 };
 

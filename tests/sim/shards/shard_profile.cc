@@ -52,9 +52,10 @@ ShardProfile ShardProfile::of_seed(uint64_t seed) {
   profile.founders = random.chance(0.5) ? count : static_cast<uint32_t>(random.between(1, count));
   profile.removes = random.chance(0.3);
   for (uint64_t movers = random.chance(0.5) ? 1 : random.between(2, 3); movers > 0; --movers) {
-    profile.movers.push_back({.dies = faults.sometimes(0.08),
-                              .sleeps = faults.sometimes(0.1),
-                              .skips_pause = random.chance(0.5) ? 0.1 : 0.8});
+    profile.movers.push_back({.dies = faults.sometimes(0.04),
+                              .sleeps = faults.sometimes(0.04),
+                              .skips_pause = random.chance(0.5) ? 0.1 : 0.8,
+                              .overlooks_movers = random.chance(0.5) ? 0.3 : 1});
   }
   profile.keys = random.between(2, 5);
   profile.queue = random.chance(0.4);

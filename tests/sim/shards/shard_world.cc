@@ -42,8 +42,9 @@ ShardWorld::ShardWorld(uint64_t seed, ShardProfile profile)
   add_client(
       workloads_of(std::make_unique<Operator>(deployment_, profile_.founders, profile_.removes)),
       tool);
-  for (const Mover::Habits& habits : profile_.movers) {
-    auto mover = std::make_unique<Mover>(deployment_, habits);
+  for (const HostileLoop::Habits& habits : profile_.movers) {
+    auto mover = std::make_unique<HostileLoop>(deployment_, habits,
+                                               std::bind_front(&ShardWorld::fail, this));
     movers_.push_back(mover.get());
     add_client(workloads_of(std::move(mover)), tool);
   }
@@ -57,7 +58,7 @@ void ShardWorld::watch(SimCluster& cluster) {
   };
   cluster.before_end = [this](SimNode& node) {
     for (auto& client : clients_) client->connection_lost(node);
-    for (Mover* mover : movers_) mover->node_ends(node);
+    for (HostileLoop* mover : movers_) mover->node_ends(node);
   };
   for (const auto& node : cluster.nodes())
     node->to_shard = std::bind_front(&ShardWorld::route, this, std::cref(*node));
@@ -168,6 +169,9 @@ void ShardWorld::check_owners(SimNode& node) {
           node.id(), node.shard(), slot, own.shard, own.epoch, decided.shard, decided.epoch));
     }
     has_news |= own.epoch > decided.epoch;
+    if (!shard.owns(slot)) continue;
+    uint64_t& owned_epoch = deployment_.owned_epochs[{node.shard(), slot}];
+    owned_epoch = std::max(owned_epoch, own.epoch);
   }
   if (committed && has_news) deployment_.decided.merge(shard.topology().slots);
 }

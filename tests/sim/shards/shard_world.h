@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "tests/sim/shards/deployment.h"
-#include "tests/sim/shards/mover.h"
+#include "tests/sim/shards/hostile_loop.h"
 
 namespace raftkv::sim {
 
@@ -18,7 +18,7 @@ struct ShardProfile {
   std::vector<Profile> shards;  // without clients
   uint32_t founders = 2;        // the other shards are added later
   bool removes = false;         // then shards are removed, from the last one on
-  std::vector<Mover::Habits> movers;
+  std::vector<HostileLoop::Habits> movers;
   size_t keys = 4;
   bool queue = false;  // clients wait for elements
   bool users = false;
@@ -77,7 +77,7 @@ class ShardWorld {
   // Sessions must end before their replicas, so these come after deployment_.
   std::vector<std::unique_ptr<SimClient>> clients_;  // the operator, the movers, the programs
   std::vector<SimClient*> programs_;
-  std::vector<Mover*> movers_;
+  std::vector<HostileLoop*> movers_;
   std::set<std::pair<uint32_t, uint32_t>> cut_;  // from shard -> to shard
   bool faults_on_ = true;
   std::string failure_;

@@ -38,9 +38,9 @@ TEST(ShardSim, ManyDeploymentsLoseNothingUnderFaults) {
   fmt::print("{}", to_text(sum));
   // All this must really have happened, or the test proves nothing.
   for (const uint64_t count :
-       {sum.compared_handoffs, sum.refused_handoffs, sum.dead_movers, sum.added_shards,
-        sum.removed_shards, sum.wrong_shards, sum.served_waiters, sum.crashes, sum.partitions,
-        sum.installs, sum.unknown}) {
+       {sum.compared_handoffs, sum.refused_handoffs, sum.dead_movers, sum.finished_moves,
+        sum.repeated_attempts, sum.added_shards, sum.removed_shards, sum.wrong_shards,
+        sum.served_waiters, sum.crashes, sum.partitions, sum.installs, sum.unknown}) {
     EXPECT_GT(count, 20 / kShardSeedStride);
   }
 }
