@@ -32,6 +32,11 @@ Result<> Resharder::check(const MovePlan& plan) {
     incoming_bytes[move.to] += source.report().used_memory /
                                std::max<int64_t>(source.record().owned().size(), 1) *
                                static_cast<int64_t>(move.slots.size());
+    if (may && source.report().refuses_copies) {
+      may = source.error(
+          "needs a snapshot for the move, which would leave its leader too little disk space for "
+          "writes; enlarge its disk");
+    }
     if (may && target.report().refuses_imports) {
       may = target.error(
           "has a node with too little free disk space to import slots; enlarge its disk, and see "

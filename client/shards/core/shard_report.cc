@@ -43,6 +43,7 @@ Result<ShardReport> parse_shard_report(const Reply& reply, std::chrono::millisec
                      .cluster_version = fields["cluster_version"].integer,
                      .cross_slot_calls = fields["cross_slot_calls"].integer,
                      .plain_clients = fields["plain_clients"].integer,
+                     .refuses_copies = fields["refuses_copies"].integer != 0,
                      .requires_password = fields["password"].text != "none",
                      .has_own_password = fields["password"].text == "own",
                      .asked_at = asked_at,

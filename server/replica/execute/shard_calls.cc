@@ -121,7 +121,7 @@ void Item::show_shard(const CommandSpec& spec, resp::ReplyWriter& reply) {
   const bool password_required = host.services.access().password_required();
   const bool password_in_log = users.changes != 0 && !users.find(acl::kDefaultUser)->nopass();
   const ShardLink* own = link_to(shard.number(), host.cluster.shard_links());
-  reply.map(14);
+  reply.map(15);
   number_field(reply, "number", shard.number());
   text_field("phase", name_of(shard.phase()));
   text_field("record", shard.record().encode());
@@ -132,6 +132,7 @@ void Item::show_shard(const CommandSpec& spec, resp::ReplyWriter& reply) {
   number_field(reply, "maxmemory", memory_.limits().smallest());
   number_field(reply, "refuses_imports",
                own != nullptr && own->summary && own->summary->refuses_imports ? 1 : 0);
+  number_field(reply, "refuses_copies", feed_.lacks_space_for_copy() ? 1 : 0);
   number_field(reply, "time_ms", static_cast<uint64_t>(clock_.now - state_.unix_epoch()));
   number_field(reply, "cluster_version", state_.cluster_version());
   number_field(reply, "cross_slot_calls", state_.counter().stats().cross_slot_calls);

@@ -376,6 +376,11 @@ std::expected<void, ReplicationObstacle> ChangeFeed::advance_link(ReplicaLink& l
                   bytes_max())));
 }
 
+bool ChangeFeed::lacks_space_for_copy() const {
+  const SnapshotManager& snapshots = dataset_.snapshots();
+  return !snapshots.status().in_progress && snapshots.snapshot_would_stop_writes();
+}
+
 // Chooses the snapshot for a full resync, and sends its file once that is written. A snapshot
 // begins only while no write is in flight, so in that turn it has exactly the writes up to the end
 // of the backlog. An older snapshot is as good if nothing was written since.
@@ -390,8 +395,7 @@ std::expected<void, ReplicationObstacle> ChangeFeed::find_snapshot(ReplicaLink& 
     const bool deleted = !snapshots.status().in_progress && snapshots.status().index < latest.index;
     if (deleted || latest.index < last_write_index_ || !state_.databases().undo().empty()) {
       // An export is not refused, because it may be the last chance to save the data.
-      if (!link.handshake().rdb_only && !snapshots.status().in_progress &&
-          snapshots.snapshot_would_stop_writes()) {
+      if (!link.handshake().rdb_only && lacks_space_for_copy()) {
         return std::unexpected(ReplicationObstacle::for_all(
             "the copy needs a snapshot, which would leave the leader too little disk space for "
             "writes; enlarge its disk"));

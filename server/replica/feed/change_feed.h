@@ -52,6 +52,8 @@ class ChangeFeed {
     return last_write_offset_;
   }
   bool runs() const { return !replication_id_.empty(); }
+  // True if a replica or a mover that needs a new snapshot is refused for lack of disk space.
+  bool lacks_space_for_copy() const;
 
   // --- for the executor
 

@@ -264,6 +264,26 @@ class DiskFull(unittest.TestCase):
                 for node in nodes:
                     self.assertEqual(node.call("AUTH", "leaked", "secret").code, "WRONGPASS")
 
+    def test_a_dry_run_predicts_that_the_source_of_a_move_has_no_room_for_its_snapshot(self):
+        with SmallDisks(1, ["--shard=1", *ONE_LEADER]) as source:
+            target = Cluster(1, ["--shard=2", *ONE_LEADER])
+            target.probe = ("RAFT.SHARD", "STATE")
+            shutil.copyfile(source.secret_file, target.secret_file)
+            with target:
+                created = source.run_cli("shards", "create", source.node_list, target.node_list)
+                self.assertEqual(created.returncode, 0, created)
+                self.assertEqual(source.call("SETRANGE", "{b}", 60 << 20, "x"), (60 << 20) + 1)
+                move = ("shards", "move", "0-8191", "--to", "2")
+                take_the_room(source.nodes[0], leave=(384 + 30) << 20)  # enough for writes
+                until(lambda: source.run_cli(*move, "--dry_run").returncode != 0, 10, "the dry run is refused")
+                for flags in (["--dry_run"], []):
+                    refused = source.run_cli(*move, *flags)
+                    self.assertRegex(refused.stderr, "shard 1 .* too little disk space for writes")
+                    self.assertNotIn("attempt 2", refused.stdout + refused.stderr)
+                self.assertTrue(resize(source.nodes[0], 2 * DISK_BYTES))
+                until(lambda: source.run_cli(*move, "--dry_run").returncode == 0, 10, "the dry run passes")
+                self.assertEqual(source.run_cli(*move).returncode, 0)
+
     def test_one_full_disk_stops_nobody(self):
         with SmallDisks(3) as cluster:
             written = {}
