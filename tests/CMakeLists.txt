@@ -46,6 +46,7 @@ raftkv_use_profile(raftkv_fake_node test)
 raftkv_test(unit/client LINK raftkv_fake_node)
 raftkv_test(unit/client/cli LINK raftkv_fake_node raftkv_cli)
 raftkv_test(unit/client/shards PROGRAM mover_test ONE_THREAD LINK raftkv_mover)
+raftkv_test(unit/client/migrate ONE_THREAD LINK raftkv_tools)
 
 raftkv_test(contract LINK raftkv_memory_stores LONG RocksSteps.ACrash* TornWrites.AnySet*)
 raftkv_test(steps LINK raftkv_server raftkv_memory_stores LONG Steps/Log*/IoError Steps/*/NoSpace)

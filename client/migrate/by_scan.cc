@@ -1,11 +1,6 @@
-// Copies and follows a source that forbids PSYNC: SCAN, and then each key that a keyspace
-// notification names. That can miss changes, so the cutover compares all keys again.
-#include <deque>
-#include <thread>
+#include "client/migrate/by_scan.h"
 
-#include "base/error.h"
-#include "client/migrate/migration.h"
-#include "client/migrate/source/changed_keys.h"
+#include <thread>
 
 namespace raftkv::client {
 namespace {
@@ -21,72 +16,54 @@ void check_notifications(RedisSource& server, Reporter& reporter) {
                 " has the letters E and A; otherwise changes are copied only by the cutover");
 }
 
-class ScanRun {
- public:
-  ScanRun(LiveMigration& migration, Shards& shards)
-      : migration_(migration), shards_(shards), changes_(shards.size()) {}
-
-  Result<Interruption> run() {
-    RAFTKV_TRY(migration_.begin_copy(true, migration_.target().expected_keys(shards_)));
-    migration_.progress().has_written = true;
-    for (size_t i = 0; i < shards_.size(); ++i) {
-      check_notifications(shards_[i].server, migration_.reporter());
-      RAFTKV_TRY(changes_[i].start(shards_[i].server.options()));
-    }
-    Result<> done =
-        compare_all(shards_, migration_.target(), [this](const BatchComparison& compared) {
-          migration_.progress().keys_copied += compared.count;
-          return repair(compared);
-        });
-    for (const Shard& shard : shards_) {
-      if (done)
-        migration_.progress().positions[shard.name()].id = shard.server.info().text("run_id");
-    }
-    if (done) done = migration_.end_copy();
-    if (!done) return std::unexpected(done.error());
-    while (done) done = copy_changes();
-    if (!repaired_) return std::unexpected(repaired_.error());
-    return migration_.interrupt(done.error().text);
-  }
-
- private:
-  Result<> repair(const BatchComparison& compared) {
-    return repaired_ = migration_.repair(compared);
-  }
-
-  Result<> copy_changes() {
-    const Clock::time_point begun = Clock::now();
-    bool any = false;
-    for (size_t i = 0; i < shards_.size(); ++i) {
-      const auto changed = RAFTKV_TRY(changes_[i].take_changed_keys());
-      for (const auto& [database, keys] : changed) {
-        any = true;
-        auto done = compare_keys(
-            shards_[i].server, migration_.target(), database, std::vector(keys.begin(), keys.end()),
-            [this](const BatchComparison& compared) { return repair(compared); });
-        if (!done) return done;
-      }
-    }
-    ++migration_.progress().rounds;
-    migration_.keep_alive();
-    // Wait for the commit of these repairs, because the next round reads the keys from the cluster.
-    Result<> status = any ? migration_.commit() : migration_.writer().status();
-    migration_.progress().lag_ms =
-        static_cast<uint64_t>((Clock::now() - begun) / std::chrono::milliseconds(1));
-    std::this_thread::sleep_until(begun + std::chrono::milliseconds(10));
-    return status;
-  }
-
-  LiveMigration& migration_;
-  Shards& shards_;
-  std::deque<ChangedKeys> changes_;  // of each shard
-  Result<> repaired_;
-};
-
 }  // namespace
 
-Result<Interruption> follow_by_scan(LiveMigration& migration, Shards& shards) {
-  return ScanRun(migration, shards).run();
+Result<MigrationEvent> ScanTasks::copy() {
+  RAFTKV_TRY(migration_.begin_copy(true, migration_.target().expected_keys(shards_)));
+  migration_.progress().has_written = true;
+  for (size_t i = 0; i < shards_.size(); ++i) {
+    check_notifications(shards_[i].server, migration_.reporter());
+    RAFTKV_TRY(changes_[i].start(shards_[i].server.options()));
+  }
+  RAFTKV_TRY(compare_all(shards_, migration_.target(), [this](const BatchComparison& compared) {
+    migration_.progress().keys_copied += compared.count;
+    return migration_.repair(compared);
+  }));
+  for (const Shard& shard : shards_)
+    migration_.progress().positions[shard.name()].id = shard.server.info().text("run_id");
+  RAFTKV_TRY(migration_.end_copy());
+  return MigrationEvent();
+}
+
+Result<MigrationEvent> ScanTasks::follow() {
+  Result<> copied;
+  while (copied) copied = copy_changes();
+  RAFTKV_TRY(repaired_);
+  return migration_.interrupt(copied.error().text);
+}
+
+Result<> ScanTasks::copy_changes() {
+  const Clock::time_point begun = Clock::now();
+  bool any = false;
+  for (size_t i = 0; i < shards_.size(); ++i) {
+    const auto changed = RAFTKV_TRY(changes_[i].take_changed_keys());
+    for (const auto& [database, keys] : changed) {
+      any = true;
+      RAFTKV_TRY(compare_keys(shards_[i].server, migration_.target(), database,
+                              std::vector(keys.begin(), keys.end()),
+                              [this](const BatchComparison& compared) {
+                                return repaired_ = migration_.repair(compared);
+                              }));
+    }
+  }
+  ++migration_.progress().rounds;
+  migration_.keep_alive();
+  // Wait for the commit of these repairs, because the next round reads the keys from the cluster.
+  Result<> status = any ? migration_.commit() : migration_.writer().status();
+  migration_.progress().lag_ms =
+      static_cast<uint64_t>((Clock::now() - begun) / std::chrono::milliseconds(1));
+  std::this_thread::sleep_until(begun + std::chrono::milliseconds(10));
+  return status;
 }
 
 }  // namespace raftkv::client

@@ -8,7 +8,9 @@
 #include <ranges>
 #include <span>
 
+#include "base/check.h"
 #include "client/migrate/consumer_groups.h"
+#include "client/migrate/cutover_machine.h"
 #include "client/migrate/fence.h"
 #include "client/migrate/migration.h"
 #include "client/migrate/users_and_functions.h"
@@ -147,33 +149,78 @@ Result<> end_other_imports(std::span<Target> others) {
   return {};
 }
 
+// Performs the tasks of a CutoverMachine.
 class Cutover {
  public:
   Cutover(const CutoverPlan& plan, Shards& shards, CutoverParts& parts, Reporter& reporter)
       : plan_(plan), shards_(shards), parts_(parts), reporter_(reporter), fence_(shards) {}
 
   Result<> run() {
-    if (const auto ready = plan_.dry_run ? check() : prepare(); !ready)
-      return give_up(ready.error().text);
-    if (plan_.dry_run) return preview();
-    const Clock::time_point begun = Clock::now();
-    Result<> switched = switch_over();
-    const auto took_ms = (Clock::now() - begun) / std::chrono::milliseconds(1);
-    if (paused_) send_to_all({"CLIENT", "UNPAUSE"});
-    if (!switched) return switched;
-    reporter_.result(fmt::format("RaftKV has all writes of {}, and takes writes now ({} ms).",
-                                 import_.source, took_ms));
-    warn_of_skipped_keys();
-    if (plan_.reverse) return reverse();
-    if (plan_.writers_stopped) return {};
-    reporter_.result(fmt::format(
-        "The source refuses writes with NOREPLICAS. To undo that, send to each primary: {}",
-        fence_.undo_command()));
-    persist_fence(fence_, reporter_);
-    return {};
+    while (machine_.state() != CutoverState::kEnded) {
+      const Result<> result = perform_task();
+      machine_.step(result,
+                    {.was_already_fenced = fence_.was_already_raised(),
+                     .has_ended_migrate = std::ranges::any_of(parts_, &CutoverPart::has_taken_over),
+                     .undo_command = fence_.undo_command()});
+    }
+    if (plan_.dry_run && machine_.outcome()) warn_of_losses();
+    return machine_.outcome();
   }
 
  private:
+  Result<> perform_task() {
+    using enum CutoverState;
+    switch (machine_.state()) {
+      case kPreparing:
+        RAFTKV_TRY(prepare());
+        prepared_at_ = Clock::now();
+        return {};
+      case kPausing:
+        // Since Redis 6.2. Without it the fence stops the writers, but with errors.
+        send_to_all({"CLIENT", "PAUSE", std::to_string(2 * plan_.wait_ms), "WRITE"});
+        return catch_up();
+      case kFencing:
+        return fence_.raise();
+      case kCompleting:
+        return complete();
+      case kCheckingFence:
+        return fence_.check();
+      case kDeciding:
+        return without_value(parts_.front().end_import());
+      case kEndingOthers:
+        return end_others();
+      case kInspecting:
+        return check_still_importing();
+      case kLoweringFence:
+        return fence_.lower();
+      case kUnpausing:
+        send_to_all({"CLIENT", "UNPAUSE"});
+        return {};
+      case kAnnouncing:
+        announce();
+        return {};
+      case kReversing:
+        return reverse();
+      case kPersistingFence:
+        persist_fence(fence_, reporter_);
+        return {};
+      case kEnded:
+        break;
+    }
+    die("a cutover that has ended has no task");
+  }
+
+  void announce() {
+    const auto took_ms = (Clock::now() - prepared_at_) / std::chrono::milliseconds(1);
+    reporter_.result(fmt::format("RaftKV has all writes of {}, and takes writes now ({} ms).",
+                                 import_.source, took_ms));
+    warn_of_skipped_keys();
+    if (plan_.reverse || !machine_.may_have_fenced()) return;
+    reporter_.result(fmt::format(
+        "The source refuses writes with NOREPLICAS. To undo that, send to each primary: {}",
+        fence_.undo_command()));
+  }
+
   void warn_of_skipped_keys() {
     for (const CutoverPart& part : parts_) {
       for (const DatabaseKey& key : part.import().progress.skipped)
@@ -181,11 +228,10 @@ class Cutover {
     }
   }
 
-  Result<> preview() {
+  void warn_of_losses() {
     warn_of_skipped_keys();
     if (plan_.reverse && skip_.functions)
       reporter_.warn("the source would lose its function libraries, because they are skipped");
-    return {};
   }
 
   // The steps that change nothing.
@@ -207,10 +253,10 @@ class Cutover {
     return catch_up();
   }
 
-  // Does all that takes time or may fail, while the source still takes writes.
   Result<> prepare() {
     const Progress& progress = import_.progress;
     RAFTKV_TRY(check());
+    if (plan_.dry_run) return {};
     RAFTKV_TRY(for_each_part(&CutoverPart::list_streams));
     if (!skip_.all_users) {
       auto names = RAFTKV_TRY(new_users(shards_, target_, skip_));
@@ -220,9 +266,8 @@ class Cutover {
     return copy_libraries();
   }
 
-  // Does all that needs a source without writes, and can still be undone.
+  // The source takes no writes now.
   Result<> complete() {
-    RAFTKV_TRY(stop_writes());
     RAFTKV_TRY(catch_up());
     RAFTKV_TRY(
         for_each_part([this](CutoverPart& part) { return part.complete(plan_.compare_all); }));
@@ -230,70 +275,18 @@ class Cutover {
       return std::unexpected("--reverse would delete the skipped keys at the source");
     RAFTKV_TRY(copy_libraries());
     // Last, because the fence does not stop a resharding.
-    RAFTKV_TRY(check_slots_stable(shards_));
-    return fenced_ ? fence_.check() : Result<>();
+    return check_slots_stable(shards_);
   }
 
-  Result<> switch_over() {
-    if (const auto completed = complete(); !completed) return give_up(completed.error().text);
-    if (const Result<Reply> ended = parts_.front().end_import(); !ended) {
-      if (ended.error().code != ErrorCode::kOutcomeUnknown) return give_up(ended.error().text);
-      return make_error(ErrorCode::kOutcomeUnknown,
-                        ended.error().text +
-                            "\nThe source stays fenced. If raftkv-cli migrate status still "
-                            "shows the migration, run the cutover again. Otherwise it is done.");
-    }
+  Result<> end_others() {
     std::vector<Target> others;
     for (CutoverPart& part : parts_ | std::views::drop(1)) others.push_back(part.target().clone());
-    Result<> ended = end_other_imports(others);
-    if (!ended && fenced_) persist_fence(fence_, reporter_);
-    return ended;
+    return end_other_imports(others);
   }
 
-  // Returns the error of a failed cutover. Lets the source take writes again only if the cluster is
-  // still in import mode: after another cutover has succeeded, both would take writes.
-  Result<> give_up(const std::string& error) {
-    if (const auto import = target_.import(); import && !*import) {
-      return std::unexpected(
-          "Meanwhile another cutover, or an abort, has ended the migration, and the cluster takes "
-          "writes. After a cutover the source must stay fenced. Only after an abort, set its "
-          "min-replicas-to-write back.");
-    }
-    if (!fenced_ && fence_.was_already_raised()) {
-      return std::unexpected(
-          fmt::format("{}\nAnother cutover has fenced the source. Wait until it has ended. Only if "
-                      "raftkv-cli migrate status then still shows the migration, undo it by: {}",
-                      error, fence_.undo_command()));
-    }
-    if (!fenced_) return std::unexpected(error + "\nThe cutover has not taken place.");
-    Result<> lowered = without_value(target_.running_import());
-    if (lowered) lowered = fence_.lower();
-    if (lowered) {
-      return std::unexpected(
-          fmt::format("{}\nThe source takes the writes again.{}", error,
-                      std::ranges::any_of(parts_, &CutoverPart::has_taken_over)
-                          ? " Start raftkv-cli migrate again before the next cutover."
-                          : ""));
-    }
-    return make_error(
-        ErrorCode::kOutcomeUnknown,
-        fmt::format("{}\nThe source may still be fenced ({}). Only if no other cutover runs, and "
-                    "raftkv-cli migrate status still shows the migration, undo that by: {}",
-                    error, lowered.error().text, fence_.undo_command()));
-  }
-
-  // Stops the source's writes: CLIENT PAUSE WRITE (Redis 6.2 and later; not after a copy by SCAN),
-  // then the Fence. Paused clients wait, so they get their first error only once the cluster takes
-  // writes, and none if the cutover fails.
-  Result<> stop_writes() {
-    if (plan_.writers_stopped) return {};
-    if (!import_.progress.by_scan) {
-      paused_ = true;
-      send_to_all({"CLIENT", "PAUSE", std::to_string(2 * plan_.wait_ms), "WRITE"});
-      RAFTKV_TRY(catch_up());
-    }
-    fenced_ = true;
-    return fence_.raise();
+  Result<> check_still_importing() {
+    const auto import = RAFTKV_TRY(target_.import());
+    return import ? Result<>() : make_error(ErrorCode::kCancelled, kNoMigrationError);
   }
 
   // Stops at the first error.
@@ -322,11 +315,10 @@ class Cutover {
   Result<> reverse() {
     RedisSource& server = shards_[0].server;
     Result<> done = start_reverse_replication(*plan_.reverse, server, reverse_to_);
-    if (done && fenced_) done = fence_.lower();
+    if (done && machine_.may_have_fenced()) done = fence_.lower();
     persist_fence(fence_, reporter_);
-    if (done) done = wait_for_reverse_link(server, reverse_to_);
-    if (!done)
-      return std::unexpected("the cutover is done, but not --reverse: " + done.error().text);
+    RAFTKV_TRY(done);
+    RAFTKV_TRY(wait_for_reverse_link(server, reverse_to_));
     reporter_.result(
         fmt::format("The source is a replica of {} now. To go back: stop the writers, and send "
                     "it REPLICAOF NO ONE and CONFIG REWRITE. Without the latter, it follows the "
@@ -345,8 +337,11 @@ class Cutover {
   Fence fence_;
   SkipRules skip_;
   Address reverse_to_;
-  bool paused_ = false;
-  bool fenced_ = false;
+  Clock::time_point prepared_at_;
+  CutoverMachine machine_{{.dry_run = plan_.dry_run,
+                           .writers_stopped = plan_.writers_stopped,
+                           .by_scan = import_.progress.by_scan,
+                           .reverse = plan_.reverse.has_value()}};
 };
 
 // Only the fence proves that a cutover has begun, and that the source has no newer writes.

@@ -106,7 +106,7 @@ Result<> Fence::persist() {
 
 std::string Fence::undo_command() const {
   return fmt::format("CONFIG SET {} {}, and CONFIG REWRITE", kFenceSetting,
-                     original_values_.front());
+                     original_values_.empty() ? "0" : original_values_.front());
 }
 
 }  // namespace raftkv::client

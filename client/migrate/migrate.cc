@@ -7,7 +7,10 @@
 #include <ranges>
 #include <thread>
 
+#include "base/check.h"
 #include "base/plural.h"
+#include "client/migrate/by_psync.h"
+#include "client/migrate/by_scan.h"
 #include "client/migrate/fence.h"
 #include "client/migrate/migration.h"
 #include "client/migrate/users_and_functions.h"
@@ -178,32 +181,74 @@ Result<> reconnect(LiveMigration& migration, Shards& shards) {
   }
 }
 
-// Copies the source and follows its writes, reconnecting as needed. Returns only with an error;
-// after a cutover or an abort that is NOIMPORT.
-Result<> replicate_source(const MigratePlan& plan, LiveMigration& migration, Shards shards) {
-  Reporter& reporter = migration.reporter();
-  // Each full sync makes the source fork, so the retries are limited.
-  constexpr int kFailedCopiesMax = 5;
-  int failed_copies = 0;
-  for (bool by_scan = false;;) {
-    const auto ended = RAFTKV_TRY(by_scan ? follow_by_scan(migration, shards)
-                                          : follow_by_psync(migration, shards, plan.spool_dir));
-    if (ended.psync_forbidden) {
-      by_scan = true;
-      reporter.warn(ended.reason +
-                    "\nSo the keys are copied by SCAN and keyspace notifications. That can miss "
-                    "changes, so writes will stop while the cutover compares all keys.");
-      continue;
-    }
-    failed_copies = ended.during_copy ? failed_copies + 1 : 0;
-    if (failed_copies == kFailedCopiesMax) {
-      return std::unexpected(ended.reason + ", again and again during the copy. Its log says why");
-    }
-    reporter.warn(ended.reason + "; connecting again");
+// Performs the tasks of a MigrationMachine.
+class MigrationLoop {
+ public:
+  MigrationLoop(LiveMigration& migration, Shards shards, const std::string& spool_dir)
+      : migration_(migration), shards_(std::move(shards)), spool_dir_(spool_dir) {}
 
-    RAFTKV_TRY(reconnect(migration, shards));
+  // Returns why the migration has ended; after a cutover or an abort that is NOIMPORT.
+  std::string run() {
+    while (machine_.state() != MigrationState::kEnded) {
+      const auto event = perform_task();
+      const std::string warning = machine_.step(
+          event ? *event : MigrationEvent{MigrationEvent::Kind::kFailed, event.error().text});
+      if (!warning.empty()) migration_.reporter().warn(warning);
+    }
+    return machine_.reason();
   }
-}
+
+ private:
+  static MigrationMachine::Copy copy_of(const Progress& progress) {
+    using enum MigrationMachine::Copy;
+    if (progress.following) return kComplete;
+    return progress.keys_expected != 0 ? kPartial : kNone;
+  }
+
+  Result<MigrationEvent> perform_task() {
+    using enum MigrationState;
+    switch (machine_.state()) {
+      case kConnecting:
+        return psync_.emplace(migration_, shards_, spool_dir_).connect();
+      case kRequestingCopies:
+        return psync_->request_remaining_copies();
+      case kAwaitingFiles:
+        return psync_->wait_for_files();
+      case kCopying:
+        return psync_->copy();
+      case kResuming:
+        migration_.reporter().result("goes on where the migration has stopped");
+        return MigrationEvent();
+      case kFollowing:
+      case kSlotsMoved:
+        return psync_->follow(machine_.state() == kSlotsMoved);
+      case kDiscardingCopy:
+        RAFTKV_TRY(migration_.begin_copy(false, 0));
+        RAFTKV_TRY(migration_.interrupt(machine_.reason()));
+        return MigrationEvent();
+      case kScanning:
+        psync_.reset();
+        return scan_.emplace(migration_, shards_).copy();
+      case kFollowingNotifications:
+        return scan_->follow();
+      case kReconnecting:
+        psync_.reset();
+        scan_.reset();
+        RAFTKV_TRY(reconnect(migration_, shards_));
+        return MigrationEvent();
+      case kEnded:
+        break;
+    }
+    die("a migration that has ended has no task");
+  }
+
+  LiveMigration& migration_;
+  Shards shards_;
+  const std::string& spool_dir_;
+  MigrationMachine machine_{copy_of(migration_.progress())};
+  std::optional<PsyncTasks> psync_;
+  std::optional<ScanTasks> scan_;
+};
 
 // `ended`: why the part has stopped. That is no error if somebody else has taken over.
 Result<> outcome_of(MigrationPart& part, const Error& ended) {
@@ -265,9 +310,10 @@ Result<> run_migration(const std::vector<Address>& nodes, const MigratePlan& pla
   std::vector<std::jthread> threads;
   for (MigrationPart& part : parts) {
     threads.emplace_back([&plan, &part, &failure, &first_failure] {
-      const Result<> ended = replicate_source(plan, part.migration, std::move(part.sources));
+      const std::string ended =
+          MigrationLoop(part.migration, std::move(part.sources), plan.spool_dir).run();
       if (failure.stop_requested()) return;
-      const Result<> outcome = outcome_of(part, ended.error());
+      const Result<> outcome = outcome_of(part, ended);
       if (!outcome && failure.request_stop()) first_failure = outcome;
     });
   }

@@ -175,11 +175,10 @@ bool LiveMigration::discard_failed_batch() {
          std::ranges::equal(stored->progress.positions, progress_.positions, {}, offset, offset);
 }
 
-Result<Interruption> LiveMigration::interrupt(std::string reason) {
+Result<MigrationEvent> LiveMigration::interrupt(std::string reason) {
   progress_.trouble = reason;
   RAFTKV_TRY(commit());
-  return Interruption{.reason = std::move(reason),
-                      .during_copy = !progress_.following && progress_.keys_expected != 0};
+  return MigrationEvent{MigrationEvent::Kind::kInterrupted, std::move(reason)};
 }
 
 void LiveMigration::keep_alive() {

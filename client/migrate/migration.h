@@ -9,16 +9,10 @@
 #include "base/error.h"
 #include "client/admin/reporter.h"
 #include "client/migrate/comparer.h"
+#include "client/migrate/migration_machine.h"
 #include "client/transfer/batch_writer.h"
 
 namespace raftkv::client {
-
-// Why following the source has ended. After an Interruption the caller may try again.
-struct Interruption {
-  std::string reason;
-  bool during_copy = false;
-  bool psync_forbidden = false;
-};
 
 class LiveMigration {
  public:
@@ -53,7 +47,7 @@ class LiveMigration {
   // can arrive late. False if that fails, or if the stored positions are not those of progress().
   bool discard_failed_batch();
   // Commits what has arrived, and `reason` as the cause of the interruption.
-  Result<Interruption> interrupt(std::string reason);
+  Result<MigrationEvent> interrupt(std::string reason);
   // Sends the batch if none has been sent for a second.
   void keep_alive();
   void hide_progress() { shows_progress_ = false; }
@@ -84,11 +78,5 @@ class LiveMigration {
   bool has_skipped_a_key_ = false;
   bool shows_progress_ = true;
 };
-
-// Both resume from the stored progress or else make a full copy, and then follow the source's
-// changes.
-Result<Interruption> follow_by_psync(LiveMigration& migration, Shards& shards,
-                                     const std::string& spool_dir);
-Result<Interruption> follow_by_scan(LiveMigration& migration, Shards& shards);
 
 }  // namespace raftkv::client

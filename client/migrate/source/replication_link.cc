@@ -102,7 +102,7 @@ Result<ReplicationLink::Start> ReplicationLink::request_psync() {
   Position offered;
   std::istringstream(line) >> word >> offered.id >> offered.offset;
   const std::lock_guard lock(mutex_);
-  if (word == "+CONTINUE") {
+  if (word == "+CONTINUE" && !id.empty()) {
     if (!offered.id.empty()) position_.id = offered.id;
     return Start::kContinue;
   }
