@@ -254,16 +254,10 @@ class Cutover {
   }
 
   Result<> prepare() {
-    const Progress& progress = import_.progress;
     RAFTKV_TRY(check());
-    if (plan_.dry_run) return {};
-    RAFTKV_TRY(for_each_part(&CutoverPart::list_streams));
-    if (!skip_.all_users) {
-      auto names = RAFTKV_TRY(new_users(shards_, target_, skip_));
-      names.insert(progress.users.begin(), progress.users.end());
-      RAFTKV_TRY(copy_users(shards_, target_, names, skip_, reporter_));
-    }
-    return copy_libraries();
+    if (!plan_.dry_run) RAFTKV_TRY(for_each_part(&CutoverPart::list_streams));
+    return copy_users_and_functions(shards_, target_, import_.progress.users, skip_, reporter_,
+                                    plan_.dry_run);
   }
 
   // The source takes no writes now.
@@ -273,7 +267,7 @@ class Cutover {
         for_each_part([this](CutoverPart& part) { return part.complete(plan_.compare_all); }));
     if (plan_.reverse && parts_.front().has_skipped_a_key())
       return std::unexpected("--reverse would delete the skipped keys at the source");
-    RAFTKV_TRY(copy_libraries());
+    if (!skip_.functions) RAFTKV_TRY(copy_functions(shards_, target_));
     // Last, because the fence does not stop a resharding.
     return check_slots_stable(shards_);
   }
@@ -299,10 +293,6 @@ class Cutover {
     return for_each_part([this](CutoverPart& part) {
       return part.catch_up(std::chrono::milliseconds(plan_.wait_ms));
     });
-  }
-
-  Result<> copy_libraries() {
-    return skip_.functions ? Result<>() : copy_functions(shards_, target_);
   }
 
   // Sends `command` to each primary of the source, and ignores errors.

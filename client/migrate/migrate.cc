@@ -331,6 +331,13 @@ Result<std::vector<CopyReport>> preview_migration(const std::vector<Address>& no
     RAFTKV_TRY(target.labeled(check_may_migrate(part, plan.source)));
     if (part.running && !plan.copy_again)
       RAFTKV_TRY(target.labeled(target.check_source_intact(part.sources, part.running->progress)));
+    if (copies.empty()) {
+      Progress progress = part.running ? part.running->progress : Progress();
+      progress.skip.merge(plan.skip);
+      auto all = RAFTKV_TRY(open_primaries(plan.source));
+      RAFTKV_TRY(copy_users_and_functions(all, target, progress.users, progress.skip, reporter,
+                                          /*dry_run=*/true));
+    }
     auto copy = RAFTKV_TRY(report_copy(target, part.running));
     copy.source_keys = target.expected_keys(part.sources);
     copy.resumes =

@@ -9,6 +9,8 @@
 #include <sstream>
 #include <vector>
 
+#include "storage/snapshot/rdb/rdb_libraries.h"
+#include "storage/snapshot/rdb/rdb_payload.h"
 #include "storage/snapshot/rdb/rdb_reader.h"
 
 namespace raftkv::client {
@@ -100,11 +102,33 @@ Result<Definitions> target_users(Target& target) {
   return parse_acl_list(listed);
 }
 
-Result<> set_user(Target& target, const std::string& name, const std::string& rules) {
+// Neither ACL SETUSER nor FUNCTION RESTORE has a dry run. But both are atomic, and report their
+// first error. So `command` has a deliberate mistake at its end, whose error begins with
+// `expected`.
+Result<> try_out(Target& target, std::vector<std::string> command, std::string_view expected) {
+  const auto reply = target.call(std::move(command));
+  return !reply && reply.error().text.starts_with(expected) ? Result<>() : without_value(reply);
+}
+
+Result<> load_library(Target& target, const std::string& name, const std::string& code,
+                      bool dry_run) {
+  if (!dry_run) return without_value(target.call({"FUNCTION", "LOAD", "REPLACE", code}));
+  std::string twice;
+  storage::append_library(twice, code);
+  storage::append_library(twice, code);
+  storage::append_footer(twice);
+  return try_out(target, {"FUNCTION", "RESTORE", twice},
+                 fmt::format("ERR Library '{}' already exists", name));
+}
+
+Result<> set_user(Target& target, const std::string& name, const std::string& rules, bool dry_run) {
   std::vector<std::string> args = {"ACL", "SETUSER", name, "reset"};
   std::istringstream words(rules);
   args.insert(args.end(), std::istream_iterator<std::string>(words), {});
-  const auto set = target.call(std::move(args));
+  if (dry_run) args.emplace_back("dry-run");
+  const auto set =
+      dry_run ? try_out(target, std::move(args), "ERR Error in ACL SETUSER modifier 'dry-run'")
+              : without_value(target.call(std::move(args)));
   if (set) return {};
   return std::unexpected(fmt::format(
       "the user {} is refused: {}\nChange the user at the source, or add --skip_user='{}'.",
@@ -113,7 +137,7 @@ Result<> set_user(Target& target, const std::string& name, const std::string& ru
 
 }  // namespace
 
-Result<> copy_functions(Shards& shards, Target& target) {
+Result<> copy_functions(Shards& shards, Target& target, bool dry_run) {
   if (!shards[0].server.is_at_least(7, 0)) return {};
   const std::vector<std::string> list = {"FUNCTION", "LIST", "WITHCODE"};
   const auto theirs = RAFTKV_TRY(read_definitions(shards, list, parse_function_list, "functions"));
@@ -121,9 +145,9 @@ Result<> copy_functions(Shards& shards, Target& target) {
   if (parse_function_list(ours) == theirs) return {};
   // Flush first: if a function has moved to another library, FUNCTION LOAD would find its name
   // taken.
-  RAFTKV_TRY(target.call({"FUNCTION", "FLUSH"}));
+  if (!dry_run) RAFTKV_TRY(target.call({"FUNCTION", "FLUSH"}));
   for (const auto& [name, code] : theirs) {
-    const auto loaded = target.call({"FUNCTION", "LOAD", "REPLACE", code});
+    const auto loaded = load_library(target, name, code, dry_run);
     if (loaded) continue;
     return std::unexpected(
         fmt::format("the library {} is refused: {} (--skip_functions leaves libraries out)",
@@ -144,7 +168,7 @@ Result<std::set<std::string>> new_users(Shards& shards, Target& target, const Sk
 }
 
 Result<> copy_users(Shards& shards, Target& target, const std::set<std::string>& names,
-                    const SkipRules& skip, Reporter& reporter) {
+                    const SkipRules& skip, Reporter& reporter, bool dry_run) {
   const auto theirs = source_users(shards, skip);
   auto ours = target_users(target);
   if (!theirs || !ours) return std::unexpected((theirs ? ours : theirs).error());
@@ -166,10 +190,11 @@ Result<> copy_users(Shards& shards, Target& target, const std::set<std::string>&
             "cutover: ACL SETUSER default >PASSWORD. Then start raftkv-cli migrate again, with "
             "that password in RAFTKV_PASSWORD");
       }
-    } else if (auto set = set_user(target, name, rules + channels); !set) {
+    } else if (auto set = set_user(target, name, rules + channels, dry_run); !set) {
       return set;
     }
   }
+  if (dry_run) return {};
   for (const auto& [name, rules] : *ours) {
     if (theirs->contains(name) || !may_change(name)) continue;
     RAFTKV_TRY(target.call({"ACL", "DELUSER", name}));
@@ -179,6 +204,17 @@ Result<> copy_users(Shards& shards, Target& target, const std::set<std::string>&
   }
   for (const std::string& name : skip.users) reporter.warn(fmt::format("skipped: user '{}'", name));
   return {};
+}
+
+Result<> copy_users_and_functions(Shards& shards, Target& target,
+                                  std::set<std::string> copied_users, const SkipRules& skip,
+                                  Reporter& reporter, bool dry_run) {
+  if (!skip.all_users) {
+    auto names = RAFTKV_TRY(new_users(shards, target, skip));
+    copied_users.merge(names);
+    RAFTKV_TRY(copy_users(shards, target, copied_users, skip, reporter, dry_run));
+  }
+  return skip.functions ? Result<>() : copy_functions(shards, target, dry_run);
 }
 
 }  // namespace raftkv::client

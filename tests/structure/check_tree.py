@@ -58,7 +58,7 @@ MAY_INCLUDE = {
         *("client/", "storage/archive/", "storage/disk/", "storage/snapshot/rdb/rdb_file.h", "storage/snapshot/rdb/rdb_reader.h"),
         *("storage/snapshot/format/rdb_source.h", "storage/snapshot/rdb/rdb_payload.h", "storage/snapshot/rdb/rdb_valkey.h"),
         # migrate slices and compares values, and reads a replication stream.
-        *("storage/data/container.h", "storage/data/type/", "resp/request_parser.h"),
+        *("storage/data/container.h", "storage/data/type/", "resp/request_parser.h", "storage/snapshot/rdb/rdb_libraries.h"),
     ),
     # The simulator runs the mover's state machines, so they use no connection.
     "client/shards/core": ("client/shards/core/", "client/reply.h"),

@@ -110,6 +110,27 @@ class Migrations(MigrationTestCase):
         self.assertIn("would be replaced", cli(self.cluster, *dry_run))
         self.assertEqual((self.ours.call("RAFT.IMPORT", "STATE")[0], self.ours.call("DBSIZE")), (token, 2))
 
+    def test_dry_runs_predict_that_a_library_or_a_user_is_refused(self):
+        theirs = self.start_source()
+        too_large = "#!lua name=large\nredis.register_function('f', function() return 1 end) --" + "x" * 2**20
+
+        def assert_refusals(*verb):
+            theirs.pipeline([("FUNCTION", "LOAD", LIBRARY), ("ACL", "SETUSER", "app", "on", "+get")])
+            cli(self.cluster, *verb, "--dry_run")
+            theirs.call("FUNCTION", "LOAD", too_large)
+            self.fails("the library 'large' is refused", *verb, "--dry_run")
+            theirs.call("ACL", "SETUSER", "gone", "~" + "x" * 2**16)
+            self.fails("the user 'gone' is refused", *verb, "--dry_run", "--skip_functions")
+            cli(self.cluster, *verb, "--dry_run", "--skip_functions", "--skip_user", "gone")
+            self.assertEqual(self.ours.pipeline([("FUNCTION", "LIST"), ("ACL", "USERS")]), [[], [b"default"]])
+
+        assert_refusals("migrate", "--from", self.source.address)
+        theirs.pipeline([("FUNCTION", "FLUSH"), ("ACL", "DELUSER", "app", "gone")])
+        self.migrate().wait_following()
+        assert_refusals("migrate", "cutover")
+        self.fails("the user 'gone' is refused", "migrate", "cutover")
+        self.fails("the library 'large' is refused", "migrate", "cutover", "--skip_users")
+
     def test_the_status_of_a_dead_migrate_fails_within_seconds(self):
         self.start_source()
         self.migrate().wait_following().kill()
