@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/parse_number.h"
 #include "client/shards/core/mover.h"
 #include "client/shards/slot_copier.h"
 
@@ -15,6 +16,12 @@ namespace raftkv::client {
 namespace {
 
 static_assert(kMoverSilence >= 3 * kHeartbeatInterval);
+
+Result<size_t> max_entry_bytes(ShardAdmin& shard) {
+  const std::string text = RAFTKV_TRY(shard.setting("max_entry_bytes"));
+  if (size_t bytes = 0; parse_number(text, bytes)) return bytes;
+  return shard.error("does not report its max_entry_bytes");
+}
 
 class MoverLoop {
  public:
@@ -92,8 +99,9 @@ class MoverLoop {
     const ShardAdmin& source = shard(move.from);
     const Address leader = source.nodes().front();
     writer_.emplace(shard(move.to).nodes(), std::chrono::seconds(options_.patience_s), token);
+    const size_t entry_bytes = RAFTKV_TRY(max_entry_bytes(shard(move.to)));
     RAFTKV_TRY(link_.emplace().start(leader, move.slots, options_.spool_dir));
-    copier_.emplace(*link_, *writer_);
+    copier_.emplace(*link_, *writer_, entry_bytes);
     const uint64_t expected = static_cast<uint64_t>(source.report().keys) * move.slots.size() /
                               std::max<size_t>(source.record().owned().size(), 1);
     const std::string label = move_text(move);

@@ -19,7 +19,8 @@ constexpr uint64_t kCatchUpBytesMax = uint64_t{4} << 20;
 
 }  // namespace
 
-SlotCopier::SlotCopier(SlotLink& link, BatchWriter& writer) : link_(link), writer_(writer) {
+SlotCopier::SlotCopier(SlotLink& link, BatchWriter& writer, size_t entry_bytes)
+    : link_(link), writer_(writer), entry_bytes_(entry_bytes) {
   // The source has accepted these writes, under limits of its own.
   parser_.set_limits({.bulk_bytes_max = std::numeric_limits<int64_t>::max() / 2,
                       .request_bytes_max = std::numeric_limits<size_t>::max() / 2});
@@ -110,7 +111,8 @@ Result<> SlotCopier::apply(Words command) {
 
 void SlotCopier::write_key(const ImportedKey& key) {
   const Emit emit = [&](Words command) { add(key.database, command); };
-  if (!emit_whole_key(key, /*replace=*/true, kSliceBytes, emit)) emit_key_in_slices(key, emit);
+  if (!emit_whole_key(key, /*replace=*/true, kSliceBytes, emit))
+    emit_key_in_slices(key, emit, entry_bytes_);
 }
 
 void SlotCopier::add(uint32_t database, Words command) {

@@ -16,7 +16,8 @@ namespace raftkv::client {
 
 class SlotCopier {
  public:
-  SlotCopier(SlotLink& link, BatchWriter& writer);
+  // `entry_bytes`: the target's max_entry_bytes.
+  SlotCopier(SlotLink& link, BatchWriter& writer, size_t entry_bytes);
 
   // `on_batch` gets the number of keys so far. Returns the number of all.
   Result<uint64_t> copy_snapshot(const std::function<void(uint64_t)>& on_batch);
@@ -36,6 +37,7 @@ class SlotCopier {
 
   SlotLink& link_;
   BatchWriter& writer_;
+  const size_t entry_bytes_;
   resp::RequestParser parser_;
   std::string input_;
   uint32_t database_ = 0;

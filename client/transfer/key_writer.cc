@@ -175,11 +175,22 @@ bool emit_whole_key(const ImportedKey& key, bool replace, size_t bytes_max, cons
   return true;
 }
 
-void emit_key_in_slices(const ImportedKey& key, const Emit& emit) {
+void emit_key_in_slices(const ImportedKey& key, const Emit& emit, size_t element_bytes_max) {
   if (key.container == nullptr) {
     emit_string_slices(key.string, key.name, emit);
   } else {
-    emit_container_slices(*key.container, key.name, emit);
+    bool fits = true;
+    emit_container_slices(*key.container, key.name, [&](Words command) {
+      size_t bytes = 0;
+      for (const std::string_view word : command) bytes += word.size();
+      // A command has up to a slice of other elements, too.
+      fits &= bytes <= kSliceBytes || bytes - kSliceBytes <= element_bytes_max;
+      if (fits) emit(command);
+    });
+    if (!fits) {
+      emit({{"DEL", key.name}});
+      emit_restore(*key.container, key.name, emit);
+    }
   }
   if (key.expiry_ms) emit({{"PEXPIREAT", key.name, expiry_argument(key)}});
 }

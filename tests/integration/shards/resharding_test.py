@@ -295,10 +295,19 @@ class ExactCopies(ReshardingTestCase):
         client.call("SPOP", "set", 3000)
         self.assertEqual(self.assert_moved_exactly(mover), 5)
 
-    def test_an_element_beyond_the_limit_of_the_target_is_named(self):
+    def test_an_element_beyond_the_limit_of_the_target_moves(self):
         self.start(target_flags=["--max_entry_bytes=1000000"])
-        self.source.call("RPUSH", "{b}list", "v" * 3_000_000)
-        self.assert_refused("(key '{b}list')", "move", LOWER, "--to", 2)
+        large = random.randbytes(3_000_000)
+        self.source.call("RPUSH", "{b}list", "first", large, "last")
+        self.source.call("EXPIRE", "{b}list", 1000)
+        self.source.call("HSET", "{b}hash" + "h" * 900_000, "field", large[:900_000])
+        self.source.call("XADD", "{b}stream", "*", "field", large)
+        self.assertEqual(self.assert_moved_exactly(self.held_mover("move", "0-16383", "--to", 2)), 3)
+
+    def test_a_key_name_beyond_the_limit_of_the_target_is_reported(self):
+        self.start(target_flags=["--max_entry_bytes=1000000"])
+        self.source.call("SET", "{b}" + "k" * 3_000_000, "v")
+        self.assert_refused("(key '{b}kkk", "move", LOWER, "--to", 2)
 
     def test_only_the_keys_of_the_slots_move_in_all_databases(self):
         self.start()
