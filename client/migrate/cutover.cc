@@ -39,7 +39,11 @@ class CutoverPart {
 
   Result<> check_complete() {
     const Progress& progress = import_.progress;
-    if (!progress.following) return std::unexpected("the copy is not complete: " + progress.text());
+    if (!progress.following) {
+      return std::unexpected(fmt::format(
+          "the copy is not complete: {}\nWait until raftkv-cli migrate status says 'following'.",
+          progress.text()));
+    }
     const auto is_new = [&](const Shard& one) { return !progress.positions.contains(one.name()); };
     if (!progress.by_scan && std::ranges::any_of(shards_, is_new))
       return std::unexpected(kSlotsMovedError);

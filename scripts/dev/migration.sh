@@ -18,7 +18,8 @@
 # once. It passes if only keys of other types are skipped, and neither compare nor its own comparison finds a difference.
 #
 # "resharded" migrates N times (default: 30) from a Redis Cluster whose resharding was interrupted at a random step. It
-# passes if each copy equals what a cluster client reads, if need be after the fix that a refusal names.
+# passes if each copy equals what redis-cli -c reads, if need be after the steps that the refusals name. The runs have
+# consecutive seeds, and an odd seed migrates into two shards.
 #
 # RAFTKV_BUILD_DIR=DIR uses the programs of another build.
 set -euo pipefail

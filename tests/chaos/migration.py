@@ -53,13 +53,13 @@ class Source:
         self.owner, self.program = owner, program
         self.config = "repl-diskless-sync-delay 0\nrepl-backlog-size 64mb\n" + config
         self.ports, self.servers = [], []
-        if not cluster:
-            self.start_server()
-        for i in range(3 if cluster else 0):
-            checked(self.add_primary().call("CLUSTER", "ADDSLOTSRANGE", 16384 * i // 3, 16384 * (i + 1) // 3 - 1))
-        self.address = f"{HOST}:{self.ports[0]}"
         if cluster:
-            self.wait_agreed()
+            for _ in range(3):
+                self.add_primary()
+            self.assign_slots()
+        else:
+            self.start_server()
+        self.address = f"{HOST}:{self.ports[0]}"
 
     def start_server(self, *arguments):
         self.ports.append(start_redis(self.owner, arguments, self.config, self.program))
@@ -68,11 +68,30 @@ class Source:
         return self.servers[-1]
 
     def add_primary(self):
-        bus = free_port_base(1)
-        server = self.start_server("--cluster-enabled", "yes", "--cluster-port", str(bus))
-        for other in self.servers[:-1]:
-            checked(other.call("CLUSTER", "MEET", HOST, self.ports[-1], bus))
+        server = self.start_server("--cluster-enabled", "yes", "--cluster-port", str(free_port_base(1)))
+        self.introduce(len(self.servers) - 1)
         return server
+
+    def introduce(self, index):
+        bus = self.servers[index].call("CONFIG", "GET", "cluster-port")[1]
+        for other in self.servers[:index]:
+            checked(other.call("CLUSTER", "MEET", HOST, self.ports[index], bus))
+
+    def assign_slots(self):
+        for i, server in enumerate(self.servers[:3]):
+            checked(server.call("CLUSTER", "ADDSLOTSRANGE", 16384 * i // 3, 16384 * (i + 1) // 3 - 1))
+        self.wait_agreed()
+
+    def reset_cluster(self):
+        """Makes a new cluster of the same processes, without keys and without a fence."""
+        for index, server in enumerate(self.servers):
+            checked(server.call("CONFIG", "SET", "min-replicas-to-write", 0))
+            checked(server.call("FLUSHALL"))
+            checked(server.call("CLUSTER", "RESET", "HARD"))
+            checked(server.call("CLUSTER", "SET-CONFIG-EPOCH", index + 1))
+        for index in range(len(self.servers)):
+            self.introduce(index)
+        self.assign_slots()
 
     def wait_agreed(self):
         """Waits until all nodes of the cluster serve, know each other, and have the same slot map."""

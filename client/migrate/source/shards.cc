@@ -150,15 +150,19 @@ Result<> check_slots_stable(Shards& shards) {
     const auto self = RAFTKV_TRY(read_own_node(shard.server));
     const std::string address = shard.server.options().address.to_string();
     if (self.slots != shard.slots) {
-      return shard.server.error(fmt::format(
-          "owns other slots than were listed for it. Try again when its nodes agree, which "
-          "redis-cli --cluster check {} shows",
-          address));
+      return shard.server.error(
+          fmt::format("owns other slots than were listed for it. Try again in a few seconds. If "
+                      "its nodes still "
+                      "disagree, repair that with redis-cli --cluster fix {}",
+                      address));
     }
     if (const SlotSet open = self.migrating & self.slots; !open.empty()) {
+      // A MIGRATE that has timed out leaves its keys on both nodes. Then the fix alone fails
+      // halfway, which hides the moved keys, and --cluster-replace may overwrite newer values.
       return shard.server.error(fmt::format(
           "is moving slot {} to another node. Wait until the resharding has finished. If it was "
-          "interrupted, complete it with redis-cli --cluster fix {}",
+          "interrupted, move the slot's remaining keys with MIGRATE ... REPLACE, because the other "
+          "node may have old copies of them. Then run redis-cli --cluster fix {}",
           open.ranges().front().first, address));
     }
   }

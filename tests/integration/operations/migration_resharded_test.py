@@ -1,10 +1,18 @@
 """raftkv-cli migrate and compare, with a Redis Cluster that has traces of a resharding as the source."""
 
 from tests.chaos.migration import NO_PSYNC, checked, cli
-from tests.chaos.migration_resharded import Resharding, fill, fix_as_advised
+from tests.chaos.migration_resharded import Resharding, fix_as_advised
 from tests.harness.cluster import main, until
 from tests.harness.wire import ConnectionLost
 from tests.integration.operations.migration_test import MigrationTestCase
+
+
+def fill(source):
+    """Writes ten keys into one slot of each primary, and returns their names."""
+    keys = [f"{{{tag}}}{i}" for tag in "abc" for i in range(10)]
+    for key in keys:
+        checked(source.server_of(key).call("SET", key, "value of " + key))
+    return keys
 
 
 class Resharded(MigrationTestCase):
@@ -30,14 +38,16 @@ class Resharded(MigrationTestCase):
         self.assertEqual(self.ours.call("DBSIZE"), len(self.keys))
 
     def test_a_half_moved_slot_is_refused_until_it_is_fixed(self):
-        self.start_resharding().run("some keys")
+        resharding = self.start_resharding()
+        resharding.run("a key on both")
+        self.assertEqual(resharding.owner.call("SET", "{b}5", "newer", "GET"), b"value of {b}5")
         refused = self.cluster.run_cli("migrate", "--from", self.source.address)
         self.assertEqual(refused.returncode, 1)
-        fix_as_advised(refused.stderr)
+        fix_as_advised(self.source, refused.stderr)
         self.source.wait_agreed()
         self.migrate().wait_following()
         self.cut_over()
-        self.assertEqual(self.ours.call("EXISTS", *self.keys), len(self.keys))
+        self.assertEqual(self.ours.pipeline([("EXISTS", *self.keys), ("GET", "{b}5")]), [len(self.keys), b"newer"])
 
     def test_a_resharding_after_the_copy_is_noticed_by_compare_and_the_cutover(self):
         resharding = self.start_resharding()
@@ -46,7 +56,7 @@ class Resharded(MigrationTestCase):
         until(lambda: self.ours.call("DBSIZE") == len(self.keys) - 5, 20, "the old owner's deletions have arrived")
         self.fails("is missing here", "compare", "--from", self.source.address)
         self.fails("--cluster fix", "migrate", "cutover")
-        resharding.run("owner assigned")
+        resharding.run("both assigned")
         self.fails("run it again", "migrate", "cutover")
         until(lambda: self.cluster.run_cli("migrate", "status").returncode == 1, 20, "the status shows that slots have moved")
         migrate.kill()

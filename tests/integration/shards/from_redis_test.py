@@ -6,6 +6,7 @@ import time
 import unittest
 
 from tests.chaos.migration import TAGS, Migrate, Source, Writer, anything, cli, script, transaction
+from tests.chaos.migration_resharded import run_campaign
 from tests.harness.cluster import ONE_LEADER, main
 from tests.harness.external_replica import value_of
 from tests.harness.shards import Deployment
@@ -86,6 +87,11 @@ class IntoTwoShards(unittest.TestCase):
         refused = self.first.run_cli("migrate", "--from", Source(self).address)
         self.assertIn("Migrate into a cluster with one shard", refused.stderr)
         self.assertIsNone(self.first.call("RAFT.IMPORT", "STATE"))
+
+
+class Resharded(unittest.TestCase):
+    def test_an_interrupted_resharding_is_copied_after_the_steps_that_the_refusals_name(self):
+        run_campaign([7, 8])
 
 
 if __name__ == "__main__":
