@@ -5,10 +5,11 @@ raftkv_module(client DIRS . EXCLUDE "/\\./[^/]+/"
   LINK raftkv_base raftkv_tls PkgConfig::hiredis fmt::fmt nlohmann_json::nlohmann_json Threads::Threads ${small_units})
 raftkv_module(admin DIRS admin LINK raftkv_client ${small_units})
 raftkv_module(transfer DIRS transfer LINK raftkv_admin raftkv_archive raftkv_resp ${small_units})
-# The simulator links this one, too.
+# The simulations link these two, too.
 raftkv_module(mover DIRS shards/core LINK raftkv_base fmt::fmt)
-raftkv_module(tools DIRS backup bench import migrate shards EXCLUDE "/shards/core/"
-  LINK raftkv_transfer raftkv_mover ${small_units})
+raftkv_module(backup DIRS backup LINK raftkv_transfer ${small_units})
+raftkv_module(tools DIRS bench import migrate shards EXCLUDE "/shards/core/"
+  LINK raftkv_backup raftkv_mover ${small_units})
 raftkv_module(cli DIRS cli EXCLUDE "/cli_main\\.cc$" LINK raftkv_tools ${small_units})
 target_compile_definitions(raftkv_cli PRIVATE RAFTKV_VERSION="${PROJECT_VERSION}")
 

@@ -3,14 +3,12 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <future>
-#include <thread>
+#include <optional>
 #include <utility>
 
 #include "base/plural.h"
 #include "client/backup/backup_records.h"
 #include "client/backup/destination.h"
-#include "client/backup/log_source.h"
 
 namespace raftkv::client {
 namespace {
@@ -20,6 +18,8 @@ using namespace std::chrono_literals;
 constexpr uint64_t kLogPartBytes = uint64_t{1} << 20;
 // The pause between two polls of a node's log: few large reads cost it less than many small ones.
 constexpr auto kPollPause = 100ms;
+// The pause between two polls of the other threads at the end.
+constexpr auto kEndingPause = 10ms;
 // How long the other nodes may need for a digest after the leader has computed its own.
 constexpr auto kDigestWaitMax = 60s;
 constexpr char kCantRecord[] = "the cluster can't record the state of the backup: ";
@@ -51,78 +51,114 @@ EntryIdentity identity_of(const raft::Entry& entry) {
 // the node might compact the entries after that snapshot before they are read.
 class Archiver {
  public:
-  explicit Archiver(const BackupPlan& plan) : plan_(plan), probe_(plan.nodes) {}
+  Archiver(const BackupPlan& plan, BackupPorts& ports)
+      : plan_(plan), ports_(ports), worked_at_(ports.now()) {}
 
   // With `follow`, it succeeds when another cluster has taken the place of this one.
   Result<BackupOutcome> run() {
-    for (auto worked_at = Clock::now(); !done_;) {
-      if (plan_.stop.stop_requested()) return stop();
-      const Result<> step = advance();
-      if (step) worked_at = Clock::now();
-      if (!step && (step.error().code == ErrorCode::kRefused ||
-                    (!plan_.follow && Clock::now() >= worked_at + plan_.retry_timeout))) {
-        return give_up(step.error().text);
-      }
-      if (!step) {
-        source_.reset();
-        // Backoff: a node that is down refuses at once, so the retries would spin.
-        std::this_thread::sleep_for(kPollPause);
-      }
-      if (plan_.follow && !done_) {
-        notify_once(source_problem_, step ? "" : step.error().text + "; trying again",
-                    "going on with " + node_.to_string());
-      }
-      if (const Result<> polled = poll_destination(); !polled) return give_up(polled.error().text);
-    }
-    return finish();
-  }
-
- private:
-  struct StoredSnapshot {
-    Destination::StoredPart part;
-    uint64_t keys = 0;
-  };
-
-  Result<> advance() {
-    if (!source_) {
-      if (Result<> connected = connect(); !connected || !source_) return connected;
-    }
-    if (Result<> polled = poll_snapshot(); !polled || !source_) return polled;
-    const bool waits = destination_->is_full();
-    if (waits) goal_ = 0;
-    if (Result<> fetched = waits ? Result<>() : fetch(); !fetched || !source_) return fetched;
-    RAFTKV_TRY(poll_goal());
-    // Caught up. RAFT.BACKUP LOG does not block, so new entries are polled for.
-    if (!done_ && (waits || next_ > source_last_)) std::this_thread::sleep_for(kPollPause);
-    return {};
-  }
-
-  std::unexpected<Error> give_up(const std::string& why) {
-    // Only an archiver that has had the archive speaks for it.
-    if (destination_ && (was_open_ || plan_.location.is_remote())) {
-      destination_->set_problem(why);
-      destination_->finish();
-    }
-    return std::unexpected<Error>(why);
-  }
-
-  BackupOutcome stop() {
-    if (export_.valid()) std::ignore = finish_snapshot();
-    if (destination_ && was_open_) destination_->finish();
+    while (state_ != State::kEnded) ports_.sleep(is_ending() ? step_to_end() : step());
+    if (failure_) return std::unexpected<Error>(*failure_);
     return outcome_;
   }
 
-  Result<BackupOutcome> finish() {
-    const CheckOutcome last = destination_->finish();
-    if (plan_.follow) return outcome_;
-    if (last.chain) std::ranges::for_each(last.chain->damage, plan_.notify);
-    if (!last.problem.empty()) return std::unexpected(last.problem);
+ private:
+  // An error of a node leads back to kConnecting, and one of the archive to kOpening.
+  enum class State : uint8_t {
+    kAnnouncing,  // tells the cluster to expect the backup, and learns the archive's name
+    kOpening,     // opens the archive, and finds its last entry
+    kConnecting,  // chooses a node whose log continues the archive
+    kCopying,     // appends entries, and starts snapshots
+    kStopping,    // waits for the snapshot that is under way
+    kDraining,    // stores the last entries
+    kChecking,    // waits for the last check and its report
+    kEnded,
+  };
+  struct StoredSnapshot {
+    StoredPart part;
+    uint64_t keys = 0;
+  };
+
+  bool is_ending() const { return state_ >= State::kStopping; }
+
+  void enter(State state) {
+    RAFTKV_CHECK(!is_ending() || state > state_, "an archiver that has begun to end never resumes");
+    RAFTKV_CHECK(state != State::kCopying || state_ == State::kConnecting,
+                 "entries are copied only from a node whose log continues the archive");
+    RAFTKV_CHECK(state < State::kDraining || !snapshot_.is_running(), "a snapshot is under way");
+    if (state != State::kCopying) source_.reset();
+    state_ = state;
+  }
+
+  void fail(std::string why) {
+    failure_ = std::move(why);
+    enter(State::kStopping);
+  }
+
+  // Returns the pause before the next step.
+  Clock::duration step() {
+    if (plan_.stop.stop_requested()) enter(State::kStopping);
+    const Result<> done = advance();
+    if (done) {
+      worked_at_ = ports_.now();
+    } else if (done.error().code == ErrorCode::kRefused ||
+               (!plan_.follow && ports_.now() >= worked_at_ + plan_.retry_timeout)) {
+      fail(done.error().text);
+    } else if (state_ == State::kCopying) {
+      enter(State::kConnecting);
+    }
+    if (plan_.follow && !is_ending()) {
+      notify_once(source_problem_, done ? "" : done.error().text + "; trying again",
+                  "going on with " + node_.to_string());
+    }
+    if (destination_ && !is_ending()) poll_destination();
+    // RAFT.BACKUP LOG does not block, so new entries are polled for. After an error the pause is a
+    // backoff: a node that is down refuses at once, so the retries would spin.
+    const bool has_more =
+        state_ == State::kCopying && next_ <= source_last_ && !destination_->is_full();
+    return has_more || is_ending() ? 0ms : kPollPause;
+  }
+
+  // Passes as many states as it can, so that a check seldom begins before the archive is compared
+  // with the cluster. The errors are those of nodes; kRefused is permanent.
+  Result<> advance() {
+    if (!is_ending()) RAFTKV_TRY(finish_snapshot());
+    if (state_ == State::kAnnouncing) RAFTKV_TRY(announce());
+    if (state_ == State::kOpening) open_archive();
+    if (state_ == State::kConnecting) RAFTKV_TRY(connect());
+    if (state_ == State::kCopying) start_snapshot_if_due();
+    if (state_ == State::kCopying) RAFTKV_TRY(fetch());
+    return state_ == State::kCopying ? poll_goal() : Result<>();
+  }
+
+  Clock::duration step_to_end() {
+    if (state_ == State::kStopping) {
+      std::ignore = finish_snapshot();  // the backup has failed already, or needs no snapshot
+      if (snapshot_.is_running()) return kEndingPause;
+      const bool reports = destination_ && destination_->may_report();
+      if (reports && failure_) destination_->set_problem(*failure_);
+      enter(reports ? State::kDraining : State::kEnded);
+    }
+    if (state_ == State::kDraining && destination_->drain()) enter(State::kChecking);
+    if (state_ != State::kChecking) return kEndingPause;
+    if (const auto last = destination_->take_outcome()) {
+      if (!plan_.follow && !failure_) conclude(*last);
+      enter(State::kEnded);
+    }
+    return kEndingPause;
+  }
+
+  void conclude(const CheckOutcome& last) {
+    std::ranges::for_each(last.damage, plan_.notify);
+    if (!last.problem.empty()) {
+      failure_ = last.problem;
+      return;
+    }
+    RAFTKV_CHECK(last.chain && !last.chain->broken, "a check names the problem of a broken chain");
     if (!last.report_error.empty()) plan_.notify(kCantRecord + last.report_error);
     if (!last.removal_obstacle.empty()) plan_.notify(last.removal_obstacle);
     outcome_.archive = destination_->location().text();
     outcome_.index = last.chain->end.index;
     outcome_.removed_files = last.removed_files;
-    return outcome_;
   }
 
   // Prints a problem when it begins or changes, and `solved` when it has ended.
@@ -132,29 +168,24 @@ class Archiver {
 
   // --- the log ---
 
-  // Leaves source_ empty if there is nothing to do yet.
   Result<> connect() {
-    if (!destination_) {
-      if (Result<> begun = begin(); !begun) return begun;
-    }
-    if (!destination_->is_open()) {
-      if (Result<> opened = open_archive(); !opened || !destination_->is_open()) return opened;
-    }
-    const ClusterStatus status = probe_.ask(kNodeTimeout);
+    const ClusterStatus status = ports_.ask_nodes();
     if (status.leader() != nullptr && !status.mixed() && is_replaced(*status.leader())) {
-      return plan_.follow ? Result<>()
-                          : fatal_source_error("the nodes belong to another cluster now");
+      if (!plan_.follow) return fatal_source_error("the nodes belong to another cluster now");
+      end_for_new_cluster();
+      return {};
     }
     auto source =
-        RAFTKV_TRY(LogSource::choose(status, next_, std::exchange(source_stalled_, false)));
-    node_ = source.address();
+        RAFTKV_TRY(choose_log_source(ports_, status, next_, std::exchange(source_stalled_, false)));
+    node_ = source.address;
     const auto node = std::ranges::find(status.nodes, node_, &NodeStatus::address);
-    if (archive_name(*node) != folder_ || !folder_.ends_with(source.extent().cluster_id)) {
+    if (archive_name(*node) != folder_ || !folder_.ends_with(source.extent.cluster_id)) {
       source_stalled_ = true;
       return source_error(node_, "it is behind, or of another cluster");
     }
     source_.emplace(std::move(source));
-    const LogPart& extent = source_->extent();
+    enter(State::kCopying);
+    const LogPart& extent = source_->extent;
     if (next_ >= extent.first) return check_continuation();
     // The archive is empty, or the node has compacted the next entry. Start at the end of the
     // node's log: a new snapshot will cover the earlier entries.
@@ -170,8 +201,8 @@ class Archiver {
 
   // Tells the cluster to expect this backup, before anything else can fail. At its first backup the
   // cluster thereby gets the name of its archives.
-  Result<> begin() {
-    const auto leader = find_leader(probe_);
+  Result<> announce() {
+    const auto leader = find_leader(ports_);
     const std::chrono::seconds max_age = leader ? max_age_to_record(plan_, *leader) : plan_.max_age;
     if (max_age > plan_.max_age) {
       plan_.notify(
@@ -179,68 +210,65 @@ class Archiver {
                       "--max_age changes that",
                       max_age.count()));
     }
-    const auto announced = leader ? expect_backup(*leader, plan_.location.canonical_text(), max_age)
-                                  : std::unexpected(leader.error());
+    const auto announced =
+        leader ? expect_backup(ports_, *leader, plan_.location.canonical_text(), max_age)
+               : std::unexpected(leader.error());
     if (!announced && announced.error().code == ErrorCode::kRefused)
       return std::unexpected(announced.error());
-    const ClusterStatus status = probe_.ask(kNodeTimeout);
+    const ClusterStatus status = ports_.ask_nodes();
     for (const NodeStatus& node : status.nodes) {
       if (!node.up() || (folder_ = archive_name(node)).empty()) continue;
-      auto made = Destination::create(plan_, folder_, node.cluster_id);
-      if (!made) return fatal_source_error(made.error().text);
-      destination_ = *std::move(made);
+      const auto archive = ports_.open_files(plan_.location / folder_);
+      const auto spool = plan_.location.is_remote() ? ports_.open_spool() : BackupPorts::Files();
+      if (!archive || !spool) return fatal_source_error((archive ? spool : archive).error().text);
+      destination_.emplace(plan_, ports_, *archive, *spool, node.cluster_id);
+      enter(State::kOpening);
       if (plan_.follow) plan_.notify("writing to " + destination_->location().text());
       return {};
     }
     return std::unexpected(announced ? Error{"no node answers"} : announced.error());
   }
 
-  bool is_replaced(const NodeStatus& leader) {
+  bool is_replaced(const NodeStatus& leader) const {
     // A leader that has just started may not have applied its log yet.
     const bool unsure = archive_name(leader).empty() && leader.applied_index < leader.last_index &&
                         folder_.ends_with(leader.cluster_id);
-    if (unsure || archive_name(leader) == folder_) return false;
-    if (plan_.follow) plan_.notify("the nodes belong to a new cluster, which gets its own archive");
-    return done_ = true;
+    return !unsure && archive_name(leader) != folder_;
   }
 
-  Result<> open_archive() {
-    if (Clock::now() < open_at_) {
-      // Backoff after an error, in short steps, so that the checks are still polled.
-      std::this_thread::sleep_for(kPollPause);
-      return {};
-    }
+  void end_for_new_cluster() {
+    plan_.notify("the nodes belong to a new cluster, which gets its own archive");
+    enter(State::kStopping);
+  }
+
+  void open_archive() {
+    if (ports_.now() < open_at_ || snapshot_.is_running()) return;
     const auto last = destination_->open();
     if (!last) return on_archive_error(last.error());
-    was_open_ = true;
     if (std::exchange(open_at_, {}) != Clock::time_point()) destination_->set_problem("");
     last_ = identity_of(*last);
     next_ = last->index == 0 ? 0 : last->index + 1;
     source_last_ = 0;
-    return {};
+    enter(State::kConnecting);
   }
 
   // A full disk or an outage of the store may end, so with `follow` the archive is opened again.
-  Result<> on_archive_error(const Error& error) {
-    const bool may_pass = was_open_ || plan_.location.is_remote();
-    if (!plan_.follow || !may_pass || error.code == ErrorCode::kRefused) {
-      return fatal_source_error(error.text);
-    }
-    destination_->set_problem(error.text);
+  void on_archive_error(const Error& error) {
     close_archive();
-    open_at_ = Clock::now() + plan_.interval;
-    return {};
+    if (!plan_.follow || !destination_->may_report() || error.code == ErrorCode::kRefused)
+      return fail(error.text);
+    destination_->set_problem(error.text);
+    open_at_ = ports_.now() + plan_.interval;
   }
 
   void close_archive() {
-    if (export_.valid()) std::ignore = finish_snapshot();
     destination_->close();
-    source_.reset();
+    enter(State::kOpening);
   }
 
   // Fails if the archive's last entry differs from the node's entry at that index.
   Result<> check_continuation() {
-    if (last_.index < source_->extent().first) return {};
+    if (last_.index < source_->extent.first) return {};
     const auto part = RAFTKV_TRY(source_->read(last_.index, 1));
     std::string_view records = part.records;
     const auto entry = storage::consume_archive_record(records, last_.index);
@@ -255,6 +283,10 @@ class Archiver {
 
   // Appends the node's next log entries to the archive.
   Result<> fetch() {
+    if (destination_->is_full()) {
+      goal_ = 0;
+      return {};
+    }
     const auto part = RAFTKV_TRY(source_->read(next_, kLogPartBytes));
     if (part.first > next_) {
       return std::unexpected(Error{fmt::format("{} has compacted its log", node_.to_string())});
@@ -268,12 +300,14 @@ class Archiver {
       if (!entry) return source_error(node_, entry.error().text);
       last = *entry;
     }
+    RAFTKV_CHECK(next_ > last_.index, "the archive is written in the order of the log");
     if (auto added = destination_->append(part.records, next_, last.index); !added) {
-      return on_archive_error(added.error());
+      on_archive_error(added.error());
+      return {};
     }
     last_ = identity_of(last);
     next_ = index;
-    progressed_at_ = Clock::now();
+    progressed_at_ = ports_.now();
     return {};
   }
 
@@ -286,37 +320,36 @@ class Archiver {
     return wants_snapshot_ || (base_.index != 0 && last_.time_us >= base_.time_us + every);
   }
 
-  Result<> poll_snapshot() {
-    if (export_.valid())
-      return export_.wait_for(0s) == std::future_status::ready ? finish_snapshot() : Result<>();
-    if (!needs_snapshot() || Clock::now() < snapshot_at_) return {};
+  void start_snapshot_if_due() {
+    if (snapshot_.is_running() || !needs_snapshot() || ports_.now() < snapshot_at_) return;
     // Read from the log before the snapshot starts: only then does the node hold back log
     // compaction for this client.
-    if (source_last_ == 0) return {};
+    if (source_last_ == 0) return;
     if (auto closed = destination_->close_segment(); !closed) {
       return on_archive_error(closed.error());
     }
     wants_snapshot_ = false;
     const ExportPlan plan{.snapshot = {.nodes = plan_.nodes,
                                        .node = node_.to_string(),
-                                       .deadline = Clock::now() + plan_.snapshot_time_max,
+                                       .deadline = ports_.now() + plan_.snapshot_time_max,
                                        .find_timeout = plan_.retry_timeout},
                           .file = destination_->incoming_path(),
                           .replace = true};
-    export_ = std::async(std::launch::async, [this, plan] { return take_snapshot(plan); });
-    return {};
+    snapshot_.start(ports_, [this, plan] { return take_snapshot(plan); });
   }
 
   // Runs in another thread.
-  Result<StoredSnapshot> take_snapshot(const ExportPlan& plan) const {
-    const auto exported = RAFTKV_TRY(run_export(plan, plan_.progress));
-    const auto stored = RAFTKV_TRY(destination_->store_snapshot());
+  Result<StoredSnapshot> take_snapshot(const ExportPlan& plan) {
+    const auto exported = RAFTKV_TRY(ports_.export_snapshot(plan, plan_.progress));
+    const auto stored = RAFTKV_TRY(destination_->store_snapshot(exported.bytes));
     return StoredSnapshot{stored, exported.keys};
   }
 
   Result<> finish_snapshot() {
-    const auto stored = export_.get();
-    snapshot_ended_at_ = Clock::now();
+    const auto ended = snapshot_.take();
+    if (!ended) return {};
+    const Result<StoredSnapshot>& stored = *ended;
+    snapshot_ended_at_ = ports_.now();
     if (!stored && !plan_.follow) return fatal_source_error(stored.error().text);
     // Also after a success: the snapshot may not mend the archive.
     const auto pause =
@@ -343,17 +376,15 @@ class Archiver {
 
   // --- checks ---
 
-  Result<> poll_destination() {
-    if (!destination_ || done_) return {};
+  void poll_destination() {
     if (auto polled = destination_->poll(); !polled) return on_archive_error(polled.error());
     if (const auto outcome = destination_->take_outcome()) on_check(*outcome);
-    return {};
   }
 
   void on_check(const CheckOutcome& outcome) {
-    if (outcome.leader && is_replaced(*outcome.leader)) return;
+    if (outcome.leader && is_replaced(*outcome.leader)) return end_for_new_cluster();
     if (outcome.leader && goal_ < next_) set_goal(outcome.leader->commit_index);
-    if (outcome.chain) std::ranges::for_each(outcome.chain->damage, plan_.notify);
+    std::ranges::for_each(outcome.damage, plan_.notify);
     if (outcome.removed_files != 0) {
       plan_.notify(fmt::format("{} old files removed", outcome.removed_files));
     }
@@ -363,7 +394,7 @@ class Archiver {
                 outcome.report_error.empty() ? "" : kCantRecord + outcome.report_error,
                 "the cluster records the backup again");
     // A snapshot that is under way, or has just arrived, changes the chain.
-    if (export_.valid() || outcome.began < snapshot_ended_at_) return;
+    if (snapshot_.is_running() || outcome.began < snapshot_ended_at_) return;
     if (!wants_snapshot_)
       notify_once(archive_problem_, outcome.problem, "the archive is up to date again");
     if (!outcome.chain) return;
@@ -385,18 +416,18 @@ class Archiver {
 
   void set_goal(raft::Index index) {
     goal_ = index;
-    progressed_at_ = Clock::now();
+    progressed_at_ = ports_.now();
   }
 
   Result<> poll_goal() {
-    if (goal_ == 0 && !plan_.follow && !needs_snapshot() && !export_.valid())
+    if (goal_ == 0 && !plan_.follow && !needs_snapshot() && !snapshot_.is_running())
       return set_last_goal();
     if (goal_ == 0) return {};
     if (next_ > goal_) {
-      done_ = !plan_.follow;
+      if (!plan_.follow) enter(State::kStopping);
       return {};
     }
-    if (Clock::now() < progressed_at_ + 2 * kNodeTimeout) return {};
+    if (ports_.now() < progressed_at_ + 2 * kNodeTimeout) return {};
     goal_ = 0;
     source_stalled_ = true;
     return std::unexpected(Error{node_.to_string() + " does not get the newest entries"});
@@ -404,16 +435,16 @@ class Archiver {
 
   // A single backup ends after a digest, with which a restore can be compared.
   Result<> set_last_goal() {
-    const auto leader = find_leader(probe_, plan_.retry_timeout);
+    const auto leader = find_leader(ports_, plan_.retry_timeout);
     if (!leader) {
       return fatal_source_error("the snapshot is in the archive, but it may be old: " +
                                 leader.error().text);
     }
-    const auto now = Clock::now();
+    const auto now = ports_.now();
     if (leader->digests.in_progress) digest_seen_at_ = now;
     const bool overdue = now > std::max(digest_seen_at_, snapshot_ended_at_) + kDigestWaitMax;
     if (!overdue && leader->digests.last_ok_index <= base_.index) {
-      return request_digest_after(*leader, base_.index);
+      return request_digest_after(ports_, *leader, base_.index);
     }
     if (overdue) plan_.notify("the nodes have not agreed on a digest, so backup verify will fail");
     set_goal(std::max(leader->commit_index, base_.index));
@@ -421,15 +452,16 @@ class Archiver {
   }
 
   const BackupPlan& plan_;
-  ClusterProbe probe_;
+  BackupPorts& ports_;
+  State state_ = State::kAnnouncing;
+  Clock::time_point worked_at_;  // the end of the last step without an error
   std::string folder_;
-  std::unique_ptr<Destination> destination_;
-  bool was_open_ = false;
-  Clock::time_point open_at_;  // set after an error of the archive
+  std::optional<Destination> destination_;  // from kOpening on
+  Clock::time_point open_at_;               // set after an error of the archive
 
-  std::optional<LogSource> source_;
-  Address node_;                 // of source_
-  raft::Index source_last_ = 0;  // the last index in that node's latest RAFT.BACKUP LOG reply
+  std::optional<LogSource> source_;  // only in kCopying
+  Address node_;                     // of source_
+  raft::Index source_last_ = 0;      // the last index in that node's latest RAFT.BACKUP LOG reply
   bool source_stalled_ = false;
   raft::Index next_ = 0;  // the entry to read; 0: the archive has none, and any will do
   EntryIdentity last_;    // the newest entry in the archive
@@ -438,7 +470,7 @@ class Archiver {
 
   storage::LogPosition base_;  // the newest intact snapshot
   bool wants_snapshot_ = false;
-  std::future<Result<StoredSnapshot>> export_;  // uses destination_
+  BackgroundJob<Result<StoredSnapshot>> snapshot_;  // uses destination_
   Clock::time_point snapshot_at_;
   Clock::time_point snapshot_ended_at_;
   Clock::time_point digest_seen_at_;
@@ -451,14 +483,14 @@ class Archiver {
   std::string report_problem_;
   std::string removal_problem_;
   BackupOutcome outcome_;
-  bool done_ = false;
+  std::optional<std::string> failure_;
 };
 
 }  // namespace
 
-Result<BackupOutcome> run_backup(const BackupPlan& plan) {
+Result<BackupOutcome> run_backup(const BackupPlan& plan, BackupPorts& ports) {
   while (true) {
-    auto outcome = Archiver(plan).run();
+    auto outcome = Archiver(plan, ports).run();
     if (!outcome || !plan.follow || plan.stop.stop_requested()) return outcome;
   }
 }

@@ -7,6 +7,7 @@
 
 #include "base/error.h"
 #include "client/backup/backup_plan.h"
+#include "client/backup/backup_ports.h"
 
 namespace raftkv::client {
 
@@ -21,6 +22,6 @@ struct BackupOutcome {
 // Without `follow`, adds the entries since the last backup, if a node still has them, and a new
 // snapshot. With `follow`, returns only after a permanent error or `stop`; the process may be
 // killed at any time. The error is a human-readable sentence.
-Result<BackupOutcome> run_backup(const BackupPlan& plan);
+Result<BackupOutcome> run_backup(const BackupPlan& plan, BackupPorts& ports);
 
 }  // namespace raftkv::client

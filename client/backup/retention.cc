@@ -7,6 +7,7 @@
 
 #include "client/admin/deployment.h"
 #include "client/backup/backup_records.h"
+#include "client/backup/system_ports.h"
 #include "client/transfer/imported_key.h"
 #include "storage/archive/archive_keeper.h"
 
@@ -59,8 +60,7 @@ Result<> check_may_remove_old_files(const BackupPlan& plan, const std::string& c
 }
 
 Result<RemovalPreview> preview_removal(const BackupPlan& plan) {
-  ClusterProbe probe(plan.nodes);
-  const auto leader = RAFTKV_TRY(find_leader(probe, plan.retry_timeout));
+  const auto leader = RAFTKV_TRY(find_leader(*system_ports(plan.nodes), plan.retry_timeout));
   if (!plan.keep || archive_name(leader).empty()) return RemovalPreview();
   const Result<> may = check_may_remove_old_files(plan, leader.cluster_id);
   const storage::Location location = plan.location / archive_name(leader);

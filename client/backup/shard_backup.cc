@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "client/admin/deployment.h"
+#include "client/backup/system_ports.h"
 
 namespace raftkv::client {
 namespace {
@@ -28,7 +29,9 @@ class ShardArchiver {
       const std::lock_guard lock(mutex);
       plan.notify(name + text);
     };
-    outcome_ = std::async(std::launch::async, [this] { return run_backup(plan_); }).share();
+    outcome_ = std::async(std::launch::async, [this] {
+                 return run_backup(plan_, *system_ports(plan_.nodes));
+               }).share();
   }
   ~ShardArchiver() { stop(); }
   ShardArchiver(const ShardArchiver&) = delete;

@@ -5,21 +5,13 @@
 #include <functional>
 #include <nlohmann/json.hpp>
 #include <string>
-#include <vector>
 
-#include "base/address.h"
+#include "client/backup/backup_ports.h"
 #include "storage/archive/location.h"
 
 namespace raftkv::client {
 
-// A restore needs the state machine, so raftkv-server does it (server/restore/commands.h).
-inline constexpr char kNeedsServer[] =
-    "this command needs raftkv-server, beside raftkv-cli or in PATH";
-// Prefers the binary next to this one, which is of the same release.
-std::string server_program();
-
 struct VerifyPlan {
-  std::vector<Address> nodes;            // of one shard
   storage::Location location;            // of the backup, or of the shard's archive in it
   std::chrono::milliseconds timeout{0};  // for finding the leader
   std::chrono::seconds digest_wait{0};   // for the digest that follows a new snapshot
@@ -27,6 +19,6 @@ struct VerifyPlan {
 };
 
 // The report of the trial restore, as raftkv-cli restore --json prints it.
-Result<nlohmann::json> verify_backup(const VerifyPlan& plan);
+Result<nlohmann::json> verify_backup(const VerifyPlan& plan, BackupPorts& ports);
 
 }  // namespace raftkv::client

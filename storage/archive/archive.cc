@@ -7,7 +7,6 @@
 #include <algorithm>
 #include <filesystem>
 #include <fstream>
-#include <optional>
 
 #include "base/parse_number.h"
 #include "storage/disk/file_error.h"
@@ -22,8 +21,9 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr size_t kIndexDigits = 20;
 constexpr size_t kClusterIdDigits = 40;
+// More than a full segment and the largest entry. A larger file is not ours, and is not loaded.
+constexpr uint64_t kSegmentFileBytesMax = uint64_t{2} << 30;
 
 constexpr size_t kFolderTimeChars = std::string_view("20261226T140211Z-").size();
 // More than the header of a snapshot and the first piece of a part.
@@ -34,21 +34,6 @@ std::string cluster_of_folder(std::string_view name) {
   const bool fits = name.size() == kFolderTimeChars + kClusterIdDigits &&
                     name.substr(0, kFolderTimeChars).ends_with("Z-");
   return fits ? std::string(name.substr(kFolderTimeChars)) : "";
-}
-
-std::optional<Segment> parse_segment_name(const std::string& directory, std::string_view name) {
-  constexpr size_t kFirstAt = std::string_view("log-").size();
-  constexpr size_t kLastAt = kFirstAt + kIndexDigits + 1;
-  Segment segment{.path = fmt::format("{}/{}", directory, name)};
-  if (name.size() < kLastAt || !parse_number(name.substr(kFirstAt, kIndexDigits), segment.first)) {
-    return std::nullopt;
-  }
-  segment.open = !parse_number(name.substr(kLastAt, kIndexDigits), segment.last);
-  if (segment.open) segment.last = kReadToEndOfFile;
-  const bool sound = segment.first != 0 && segment.first <= segment.last;
-  if (!sound || name != segment_name(segment.first, segment.open ? 0 : segment.last))
-    return std::nullopt;
-  return segment;
 }
 
 Result<std::string> cluster_of_archive(const std::string& directory) {
@@ -76,11 +61,6 @@ std::unexpected<Error> unusable_file_error(const std::string& path, const Error&
 
 }  // namespace
 
-std::string segment_name(raft::Index first, raft::Index last) {
-  if (last == 0) return fmt::format("log-{:020}.open", first);
-  return fmt::format("log-{:020}-{:020}.log", first, last);
-}
-
 std::string archive_marker(std::string_view cluster_id) {
   return fmt::format("{}{}\n", kArchiveTitle, cluster_id);
 }
@@ -99,15 +79,19 @@ std::vector<std::string> archive_folders(std::span<const StoredFile> listing) {
 }
 
 Result<std::shared_ptr<ArchiveFiles>> ArchiveFiles::open(Location location) {
-  std::shared_ptr<ArchiveFiles> files(new ArchiveFiles(std::move(location)));
-  if (!files->location_.is_remote()) return files;
-  auto copies = RAFTKV_TRY(ScratchDirectory::create());
-  files->copies_ = std::move(copies);
-  return files;
+  std::unique_ptr<ScratchDirectory> copies;
+  if (location.is_remote()) copies = RAFTKV_TRY(ScratchDirectory::create());
+  return std::shared_ptr<ArchiveFiles>(new ArchiveFiles(std::move(location), std::move(copies)));
+}
+
+Result<std::shared_ptr<ArchiveFiles>> ArchiveFiles::open_temporary() {
+  auto scratch = RAFTKV_TRY(ScratchDirectory::create());
+  const Location location = Location::directory(scratch->path());
+  return std::shared_ptr<ArchiveFiles>(new ArchiveFiles(location, std::move(scratch)));
 }
 
 Result<> ArchiveFiles::fetch(std::span<const std::string> paths) const {
-  if (!copies_) return {};
+  if (!location_.is_remote()) return {};
   std::vector<std::string> names;
   for (const std::string& path : paths) {
     if (std::error_code ignored; !fs::exists(path, ignored)) {
@@ -118,7 +102,7 @@ Result<> ArchiveFiles::fetch(std::span<const std::string> paths) const {
 }
 
 Result<> ArchiveFiles::download(std::span<const std::string> names, bool store_answers) const {
-  const auto downloaded = location_.download(names, copies_->path());
+  const auto downloaded = location_.download(names, scratch_->path());
   if (downloaded) return {};
   for (const std::string& name : names) ::unlink((directory() + "/" + name).c_str());
   if (!store_answers && !location_.list()) {
@@ -133,23 +117,38 @@ Result<> ArchiveFiles::download(std::span<const std::string> names, bool store_a
 }
 
 void ArchiveFiles::release() const {
-  if (!copies_) return;
+  if (!location_.is_remote()) return;
   std::error_code error;
-  for (fs::directory_iterator it(copies_->path(), error), end; !error && it != end;
+  for (fs::directory_iterator it(scratch_->path(), error), end; !error && it != end;
        it.increment(error)) {
     ::unlink(it->path().c_str());
   }
 }
 
 std::string ArchiveFiles::with_stored_names(std::string text) const {
-  for (size_t at = 0; copies_ && (at = text.find(copies_->path())) != std::string::npos;) {
-    text.replace(at, copies_->path().size(), location_.text());
+  if (!scratch_ || !location_.is_remote()) return text;
+  for (size_t at = 0; (at = text.find(scratch_->path())) != std::string::npos;) {
+    text.replace(at, scratch_->path().size(), location_.text());
   }
   return text;
 }
 
+Result<std::string> ArchiveFiles::read(const std::string& path) const {
+  auto file = RAFTKV_TRY(RdbFile::open(path));
+  if (file.remaining() > kSegmentFileBytesMax) {
+    return make_error(ErrorCode::kCorruption, "it is too large");
+  }
+  std::string bytes(file.remaining().value_or(0), '\0');
+  for (size_t done = 0; done < bytes.size();) {
+    const auto count = RAFTKV_TRY(file.read(bytes.data() + done, bytes.size() - done));
+    if (count == 0) bytes.resize(done);
+    done += count;
+  }
+  return bytes;
+}
+
 Result<SnapshotHeader> ArchiveFiles::read_header(const std::string& path) const {
-  if (std::error_code ignored; !copies_ || fs::exists(path, ignored)) {
+  if (std::error_code ignored; !location_.is_remote() || fs::exists(path, ignored)) {
     return read_snapshot_header(path);
   }
   const auto start =
@@ -158,6 +157,11 @@ Result<SnapshotHeader> ArchiveFiles::read_header(const std::string& path) const 
   auto header = read_snapshot_header(path);
   ::unlink(path.c_str());
   return header;
+}
+
+Result<SnapshotHeader> ArchiveFiles::verify(const ArchivedSnapshot& snapshot,
+                                            std::string_view cluster_id) const {
+  return verify_archived(snapshot, cluster_id);
 }
 
 bool is_archive(const Location& location, std::span<const StoredFile> listing) {
@@ -225,14 +229,17 @@ Result<Archive> list_archive(const std::string& directory) {
 
 Result<> read_archived_segment(const Archive& archive, const Segment& segment,
                                const VisitEntry& visit) {
-  std::string path = segment.path;
-  if (std::error_code ignored; segment.open && !fs::exists(path, ignored)) {
-    const auto listing = RAFTKV_TRY(Location::directory(archive.files->directory()).list());
+  const ArchiveFiles& files = *archive.files;
+  auto bytes = files.read(segment.path);
+  if (!bytes && segment.open && !files.location().is_remote()) {
+    const auto listing = RAFTKV_TRY(files.list());
     for (const Segment& closed : archive_of(archive.files, "", listing).segments) {
-      if (closed.first == segment.first) path = closed.path;
+      if (closed.first == segment.first) bytes = files.read(closed.path);
     }
   }
-  return read_segment(path, archive.cluster_id, segment.first, segment.last, visit);
+  if (bytes) return read_segment(segment, *bytes, archive.cluster_id, visit);
+  return make_error(bytes.error().code,
+                    fmt::format("{} can't be read: {}", segment.path, bytes.error().text));
 }
 
 Result<SnapshotHeader> read_snapshot_header(const std::string& path) {

@@ -29,37 +29,54 @@ struct ArchivedSnapshot {
   std::string path;
 };
 
-struct Segment {
-  raft::Index first = 0;
-  raft::Index last = 0;  // of an open segment: the last intact entry; first - 1 if it has none
-  bool open = false;     // it is being written, or its writer has crashed
-  std::string path;
-  std::string damage{};  // of an open segment: why what follows `last` can't be read
-};
-
-// Gives the files of an archive local paths. Those of a remote archive are copies, which exist from
-// fetch() until release(). One thread at a time.
+// All access to the files of one archive; the simulator overrides it. Reads take local paths. Those
+// of a remote archive are copies, which exist from fetch() until release(), for one thread at a
+// time.
 class ArchiveFiles {
  public:
   [[nodiscard]] static Result<std::shared_ptr<ArchiveFiles>> open(Location location);
+  // An empty directory that is removed with the object.
+  [[nodiscard]] static Result<std::shared_ptr<ArchiveFiles>> open_temporary();
+  virtual ~ArchiveFiles() = default;
 
   const Location& location() const { return location_; }
-  std::string directory() const { return copies_ ? copies_->path() : location_.argument(); }
-  // kCorruption: the store answers, but one file can't be read; those before it are fetched.
-  [[nodiscard]] Result<> fetch(std::span<const std::string> paths) const;
-  void release() const;
+  std::string directory() const { return scratch_ ? scratch_->path() : location_.argument(); }
   // Lets a message name the files of the archive instead of their copies.
   std::string with_stored_names(std::string text) const;
+
+  // See Location. Any thread.
+  virtual Result<std::vector<StoredFile>> list() const { return location_.list(); }
+  virtual Result<> upload(const std::string& path) const { return location_.upload(path); }
+  virtual Result<> write(std::string_view name, std::string_view content) const {
+    return location_.write(name, content);
+  }
+  virtual Result<> rename(std::string_view from, std::string_view to) const {
+    return location_.rename(from, to);
+  }
+  virtual Result<> remove(std::span<const std::string> names) const {
+    return location_.remove(names);
+  }
+
+  // kCorruption: the store answers, but one file can't be read; those before it are fetched.
+  virtual Result<> fetch(std::span<const std::string> paths) const;
+  virtual void release() const;
+  // A whole segment or marker.
+  virtual Result<std::string> read(const std::string& path) const;
   // read_snapshot_header(), which needs no fetch().
-  [[nodiscard]] Result<SnapshotHeader> read_header(const std::string& path) const;
+  virtual Result<SnapshotHeader> read_header(const std::string& path) const;
+  // verify_archived().
+  virtual Result<SnapshotHeader> verify(const ArchivedSnapshot& snapshot,
+                                        std::string_view cluster_id) const;
+
+ protected:
+  explicit ArchiveFiles(Location location, std::unique_ptr<ScratchDirectory> scratch = nullptr)
+      : location_(std::move(location)), scratch_(std::move(scratch)) {}
 
  private:
-  explicit ArchiveFiles(Location location) : location_(std::move(location)) {}
-
   Result<> download(std::span<const std::string> names, bool store_answers) const;
 
   const Location location_;
-  std::unique_ptr<ScratchDirectory> copies_;
+  const std::unique_ptr<ScratchDirectory> scratch_;
 };
 
 struct Archive {
@@ -75,8 +92,6 @@ std::string archive_folder_name(int64_t first_unix_s, std::string_view cluster_i
 // The folders with such names, the oldest first.
 std::vector<std::string> archive_folders(std::span<const StoredFile> listing);
 
-// Returns a segment's file name. Pass 0 as `last` for a segment that is still open.
-std::string segment_name(raft::Index first, raft::Index last);
 std::string archive_marker(std::string_view cluster_id);
 
 // `listing` is that of `location`.
@@ -91,7 +106,8 @@ Archive archive_of(std::shared_ptr<const ArchiveFiles> files, std::string cluste
 // The snapshots in any directory, ascending by index.
 [[nodiscard]] Result<std::vector<ArchivedSnapshot>> list_snapshots(const std::string& path);
 
-// read_segment() for a segment of `archive`, which may have been closed since it was listed.
+// read_segment() for a segment of `archive`, which may have been closed since it was listed. The
+// whole file is in memory meanwhile.
 [[nodiscard]] Result<> read_archived_segment(const Archive& archive, const Segment& segment,
                                              const VisitEntry& visit);
 

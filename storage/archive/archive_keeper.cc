@@ -3,10 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <filesystem>
-#include <fstream>
 #include <ranges>
-#include <sstream>
 #include <utility>
 
 namespace raftkv::storage {
@@ -16,7 +13,7 @@ namespace {
 constexpr uint64_t kFetchBytesMax = uint64_t{256} << 20;
 
 std::string name_of(const std::string& path) {
-  return std::filesystem::path(path).filename();
+  return path.substr(path.rfind('/') + 1);
 }
 
 }  // namespace
@@ -39,7 +36,7 @@ void ArchiveKeeper::set_listing(std::vector<StoredFile> listing) {
 }
 
 void ArchiveKeeper::add_uploaded(const std::string& name, uint64_t size, LogPosition end) {
-  known_[name] = {.size = size, .read_at = Clock::now(), .end = end};
+  known_[name] = {.size = size, .read_at = options_.now(), .end = end};
 }
 
 void ArchiveKeeper::distrust() {
@@ -51,7 +48,12 @@ ArchiveKeeper::KnownFile& ArchiveKeeper::known(const std::string& path) {
 }
 
 bool ArchiveKeeper::is_due(const KnownFile& file) const {
-  return !file.read_at || Clock::now() >= *file.read_at + options_.read_again_after;
+  // The cause of a failed read may pass. The backoff limits the downloads if it does not.
+  constexpr int kDoublingsMax = 20;
+  const std::chrono::seconds backoff{5 << std::min(file.failed_reads, kDoublingsMax)};
+  const auto pause = file.failed_reads == 0 ? options_.read_again_after
+                                            : std::min(backoff, options_.read_again_after);
+  return !file.read_at || options_.now() >= *file.read_at + pause;
 }
 
 void ArchiveKeeper::update_archive() {
@@ -94,8 +96,6 @@ Result<Chain> ArchiveKeeper::check(raft::Index written) {
   chain.broken = chain.base.index == 0 || chain.end.index < newest_ || open_damaged;
   // A broken chain is reported without delay.
   RAFTKV_TRY(chain.broken ? Result<>() : check_older_files(chain.base.index));
-  if (!chain.broken) chain.window = find_window();
-  chain.damage = std::exchange(damage_, {});
   return chain;
 }
 
@@ -103,17 +103,17 @@ Result<> ArchiveKeeper::check_marker() {
   const std::string path = fmt::format("{}/{}", archive_.files->directory(), kArchiveFile);
   if (!is_due(known(path))) return {};
   const std::string marker = archive_marker(archive_.cluster_id);
-  std::stringstream content;
+  std::string content;
   if (known(path).size == marker.size()) {
     RAFTKV_TRY(fetch({&path, 1}));
-    content << std::ifstream(path).rdbuf();
+    content = archive_.files->read(path).value_or("");
     archive_.files->release();
   }
-  if (content.str() == marker) {
-    known(path).read_at = Clock::now();
+  if (content == marker) {
+    known(path).read_at = options_.now();
     return {};
   }
-  auto written = archive_.files->location().write(kArchiveFile, marker);
+  auto written = archive_.files->write(kArchiveFile, marker);
   if (written) add_uploaded(name_of(path), marker.size(), {});
   // A directory that is gone must be reported as a broken chain, and not as an outage.
   return archive_.files->location().is_remote() ? written : Result<>();
@@ -131,11 +131,12 @@ Result<> ArchiveKeeper::find_base(Chain& chain) {
 }
 
 Result<> ArchiveKeeper::check_older_files(raft::Index base) {
-  const auto deadline = Clock::now() + options_.time_for_older_files;
+  const auto deadline = options_.now() + options_.time_for_older_files;
   const bool remote = archive_.files->location().is_remote();
   const auto wanted = [&](const std::string& path) {
     const KnownFile& file = known(path);
-    return !file.read_at && (file.changed || !remote) && Clock::now() < deadline;
+    const bool is_new = !file.read_at && (file.changed || !remote);
+    return (file.failed_reads != 0 ? is_due(file) : is_new) && options_.now() < deadline;
   };
   for (const ArchivedSnapshot& snapshot : std::views::reverse(archive_.snapshots)) {
     if (!wanted(snapshot.path)) continue;
@@ -149,9 +150,9 @@ Result<> ArchiveKeeper::check_older_files(raft::Index base) {
   return {};
 }
 
-// Goes by the names of the files that it has not read.
-std::optional<RestoreWindow> ArchiveKeeper::find_window() {
-  std::vector<const ArchivedSnapshot*> starts;  // of the periods without a gap
+// The snapshots with which the periods without a gap begin.
+std::vector<const ArchivedSnapshot*> ArchiveKeeper::period_starts() {
+  std::vector<const ArchivedSnapshot*> starts;
   raft::Index reached = 0;
   auto segment = archive_.segments.begin();
   for (const ArchivedSnapshot& snapshot : archive_.snapshots) {
@@ -163,11 +164,20 @@ std::optional<RestoreWindow> ArchiveKeeper::find_window() {
       reached = std::max(reached, file.read_at || segment->open ? file.end.index : segment->last);
     }
   }
-  if (starts.empty()) return std::nullopt;
-  const auto oldest_us = time_of(*starts.front());
-  const auto continuous_us = time_of(*starts.back());
-  if (!oldest_us || !continuous_us) return std::nullopt;
-  return RestoreWindow{*oldest_us, *continuous_us, starts.size() - 1};
+  return starts;
+}
+
+std::optional<RestoreWindow> ArchiveKeeper::find_window() {
+  update_archive();
+  for (auto starts = period_starts(); !starts.empty(); starts = period_starts()) {
+    const auto oldest_us = time_of(*starts.front());
+    const auto continuous_us = time_of(*starts.back());
+    if (oldest_us && continuous_us)
+      return RestoreWindow{*oldest_us, *continuous_us, starts.size() - 1};
+    // The whole file either shows its time, or begins no period any more.
+    if (!read(oldest_us ? *starts.back() : *starts.front())) break;
+  }
+  return std::nullopt;
 }
 
 std::optional<uint64_t> ArchiveKeeper::time_of(const ArchivedSnapshot& snapshot) {
@@ -175,19 +185,18 @@ std::optional<uint64_t> ArchiveKeeper::time_of(const ArchivedSnapshot& snapshot)
   if (file.end.index != 0) return file.end.time_us;
   if (file.header_time_us != 0) return file.header_time_us;
   const auto header = archive_.files->read_header(snapshot.path);
-  if (header) return file.header_time_us = header->meta.time_us;
-  // The next check reads the whole file, and sets it aside if it is damaged.
-  file.changed = true;
-  return std::nullopt;
+  if (!header) return std::nullopt;
+  return file.header_time_us = header->meta.time_us;
 }
 
 Result<> ArchiveKeeper::read(const ArchivedSnapshot& snapshot) {
   RAFTKV_TRY(fetch({&snapshot.path, 1}));
-  const auto header = verify_archived(snapshot, archive_.cluster_id);
+  const auto header = archive_.files->verify(snapshot, archive_.cluster_id);
   archive_.files->release();
   KnownFile& file = known(snapshot.path);
-  file.read_at = Clock::now();
+  file.read_at = options_.now();
   file.end = header ? LogPosition{header->meta.index, header->meta.time_us} : LogPosition();
+  if (header) file.failed_reads = 0;
   if (!header) set_aside(snapshot.path, header.error(), "");
   return {};
 }
@@ -202,13 +211,16 @@ Result<> ArchiveKeeper::read(std::span<const Segment* const> segments) {
     RAFTKV_TRY(fetch(paths));
     for (const Segment* segment : segments.first(paths.size())) {
       KnownFile& file = known(segment->path);
-      file.read_at = Clock::now();
+      file.read_at = options_.now();
       file.end = {};
       const auto read = read_archived_segment(archive_, *segment, [&file](const auto& entry) {
         file.end = {entry.index, entry.time_us};
         return true;
       });
-      if (read) continue;
+      if (read) {
+        file.failed_reads = 0;
+        continue;
+      }
       // In a directory, only the writer may rename it. Nobody writes an open segment of a store.
       if (segment->open && !archive_.files->location().is_remote()) {
         file.read_at.reset();
@@ -229,14 +241,18 @@ void ArchiveKeeper::set_aside(const std::string& path, const Error& error,
                               std::string intact_name) {
   std::string text = archive_.files->with_stored_names(error.text);
   const std::string name = name_of(path);
+  KnownFile& file = known_[name];
+  ++file.failed_reads;
   // After any other error the file may be intact, for example if a newer release has written it.
   if (error.code == ErrorCode::kCorruption || error.code == ErrorCode::kRefused) {
     const bool usable = !intact_name.empty() && !known_.contains(intact_name);
     const std::string to = usable ? std::move(intact_name) : name + std::string(kDamagedSuffix);
-    const auto renamed = archive_.files->location().rename(name, to);
+    if (!usable) file.end = {};
+    const auto renamed = archive_.files->rename(name, to);
     text += renamed ? "; it is now " + to : "; " + renamed.error().text;
     if (renamed) {
-      known_[to] = known_[name];
+      file.failed_reads = 0;
+      known_[to] = file;
       known_[to].stamp.clear();
     }
   }
@@ -281,9 +297,14 @@ Result<size_t> ArchiveKeeper::remove_before(uint64_t time_us) {
   if (base == 0) return 0;
   std::vector<StoredFile> listing;
   for (const auto& [name, file] : known_) listing.push_back({name, file.size, ""});
-  const std::vector<std::string> names = files_before(archive_, listing, base);
-  RAFTKV_TRY(archive_.files->location().remove(names));
-  for (const std::string& name : names) known_.erase(name);
+  // A removal that fails may have removed some of the files, so none of them counts any more.
+  for (const std::string& name : files_before(archive_, listing, base)) {
+    known_.erase(name);
+    obsolete_.insert(name);
+  }
+  const std::vector<std::string> names(obsolete_.begin(), obsolete_.end());
+  RAFTKV_TRY(archive_.files->remove(names));
+  obsolete_.clear();
   return names.size();
 }
 

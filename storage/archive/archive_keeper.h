@@ -1,15 +1,18 @@
 // Looks after the files that are in an archive: finds the newest state that they can restore, sets
 // damaged files aside, and removes old ones. It remembers what it has read, so a check reads only
-// the files that are new, have changed, or are due again. Calls wait for the disk or the network.
-// One thread at a time; an ArchiveWriter may work meanwhile.
+// the files that are new, have changed, or are due again. It has no I/O or clock of its own, but
+// calls wait for its ArchiveFiles. One thread at a time; an ArchiveWriter may work meanwhile.
 #pragma once
 
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "base/error.h"
@@ -35,8 +38,6 @@ struct Chain {
   LogPosition base;
   LogPosition end;
   bool broken = true;  // it lacks a snapshot, or entries that the archive has had
-  std::optional<RestoreWindow> window{};  // nothing if it is broken, or a header can't be read
-  std::vector<std::string> damage{};      // what this check has found, a sentence for each file
 };
 
 // The names in `listing`, which is that of `archive`, that no state from the snapshot `base` on
@@ -46,7 +47,10 @@ std::vector<std::string> files_before(const Archive& archive, std::span<const St
 
 class ArchiveKeeper {
  public:
+  using Clock = std::chrono::steady_clock;
+
   struct Options {
+    std::function<Clock::time_point()> now;
     // The files of the chain are read again after this time, even if they look unchanged.
     std::chrono::seconds read_again_after{0};
     // How long each check may spend on older files that it has never read. In a remote archive it
@@ -55,7 +59,7 @@ class ArchiveKeeper {
   };
 
   ArchiveKeeper(std::shared_ptr<const ArchiveFiles> files, std::string cluster_id, Options options)
-      : archive_{std::move(files), std::move(cluster_id)}, options_(options) {}
+      : archive_{std::move(files), std::move(cluster_id)}, options_(std::move(options)) {}
 
   // Replaces what is known about which files exist.
   void set_listing(std::vector<StoredFile> listing);
@@ -70,14 +74,18 @@ class ArchiveKeeper {
   // Removes what is not needed to restore the state at `time_us`, or any later one. The snapshot
   // that is needed for this is verified first. Returns the number of files.
   [[nodiscard]] Result<size_t> remove_before(uint64_t time_us);
+  // Call this after a check that has found an unbroken chain, and after remove_before(). It goes by
+  // the names of the files that it has not read. Nothing if the store can't be reached.
+  std::optional<RestoreWindow> find_window();
+  // What was found since the last call, a sentence for each file.
+  std::vector<std::string> take_damage() { return std::exchange(damage_, {}); }
 
  private:
-  using Clock = std::chrono::steady_clock;
-
   struct KnownFile {
     uint64_t size = 0;
     std::string stamp{};  // empty until a listing has shown the file
     bool changed = false;
+    int failed_reads = 0;  // in a row, after which the file has kept its name
     std::optional<Clock::time_point> read_at{};
     LogPosition end{};            // of the intact part, when it was read
     uint64_t header_time_us = 0;  // of a snapshot; 0: unknown
@@ -90,7 +98,7 @@ class ArchiveKeeper {
   Result<> check_marker();
   Result<> find_base(Chain& chain);
   Result<> check_older_files(raft::Index base);
-  std::optional<RestoreWindow> find_window();
+  std::vector<const ArchivedSnapshot*> period_starts();
   std::optional<uint64_t> time_of(const ArchivedSnapshot& snapshot);
   Result<> read(const ArchivedSnapshot& snapshot);
   Result<> read(std::span<const Segment* const> segments);
@@ -100,7 +108,8 @@ class ArchiveKeeper {
   const Options options_;
   std::map<std::string, KnownFile> known_;  // by name
   raft::Index newest_ = 0;                  // the highest index that the archive has had
-  std::vector<std::string> damage_;         // not yet returned by check()
+  std::set<std::string> obsolete_;          // names whose removal has yet to succeed
+  std::vector<std::string> damage_;
 };
 
 }  // namespace raftkv::storage

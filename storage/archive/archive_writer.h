@@ -16,7 +16,27 @@
 
 namespace raftkv::storage {
 
-class ArchiveWriter {
+// What an archiver needs of a writer; the simulator has one in memory.
+class ArchiveOutput {
+ public:
+  virtual ~ArchiveOutput() = default;
+
+  // Appends the encoded log entries `first` to `last`, which must come after all archived entries.
+  // They are durable after sync() or close_segment().
+  virtual Result<> append(std::string_view records, raft::Index first, raft::Index last) = 0;
+  virtual Result<> sync() = 0;
+  // Gives the open segment, if any, its final name. It never changes afterwards.
+  virtual Result<> close_segment() = 0;
+
+  // Where a snapshot is put before add_snapshot(). The next writer removes the files whose paths
+  // begin like this.
+  virtual std::string incoming_path() const = 0;
+  // Moves the complete, verified, synced snapshot at incoming_path() into the archive. It replaces
+  // one of the same index and term, which may be damaged. Another thread may call this.
+  virtual Result<ArchivedSnapshot> add_snapshot() const = 0;
+};
+
+class ArchiveWriter final : public ArchiveOutput {
  public:
   // A segment is closed when it has this size.
   static constexpr uint64_t kSegmentBytes = uint64_t{64} << 20;
@@ -26,19 +46,11 @@ class ArchiveWriter {
   [[nodiscard]] static Result<ArchiveWriter> open(const std::string& path,
                                                   const std::string& cluster_id);
 
-  // Appends the encoded log entries `first` to `last`, which must come after all archived entries.
-  // They are durable after sync() or close_segment().
-  [[nodiscard]] Result<> append(std::string_view records, raft::Index first, raft::Index last);
-  [[nodiscard]] Result<> sync();
-  // Gives the open segment, if any, its final name. It never changes afterwards.
-  [[nodiscard]] Result<> close_segment();
-
-  // Where a snapshot is put before add_snapshot(). The next open() removes the files whose paths
-  // begin like this.
-  std::string incoming_path() const { return path_ + "/.incoming"; }
-  // Moves the complete, verified, synced snapshot at incoming_path() into the archive. It replaces
-  // one of the same index and term, which may be damaged. Another thread may call this.
-  [[nodiscard]] Result<ArchivedSnapshot> add_snapshot() const;
+  Result<> append(std::string_view records, raft::Index first, raft::Index last) override;
+  Result<> sync() override;
+  Result<> close_segment() override;
+  std::string incoming_path() const override { return path_ + "/.incoming"; }
+  Result<ArchivedSnapshot> add_snapshot() const override;
 
  private:
   ArchiveWriter(std::string path, std::string cluster_id, Descriptor lock)

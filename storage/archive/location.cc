@@ -76,11 +76,6 @@ std::string last_rclone_message(std::string errors) {
   return errors.substr(errors.rfind('\n') + 1);
 }
 
-Result<> without_output(const Result<std::string>& result) {
-  if (result) return {};
-  return std::unexpected(result.error());
-}
-
 }  // namespace
 
 Result<Location> Location::parse(const std::string& given) {
@@ -195,13 +190,13 @@ Result<std::vector<StoredFile>> Location::list() const {
 Result<> Location::write(std::string_view name, std::string_view content) const {
   const std::string file = (*this / name).argument();
   if (!is_remote()) return replace_file(file, content, S_IRUSR | S_IWUSR);
-  return without_output(rclone("write to", {"rcat", file}, content));
+  return without_value(rclone("write to", {"rcat", file}, content));
 }
 
 Result<> Location::rename(std::string_view from, std::string_view to) const {
   const std::string source = (*this / from).argument();
   const std::string target = (*this / to).argument();
-  if (is_remote()) return without_output(rclone("rename a file in", {"moveto", source, target}));
+  if (is_remote()) return without_value(rclone("rename a file in", {"moveto", source, target}));
   if (::rename(source.c_str(), target.c_str()) != 0) return file_operation_error("rename", source);
   return sync_directory(path_);
 }
@@ -209,8 +204,8 @@ Result<> Location::rename(std::string_view from, std::string_view to) const {
 Result<> Location::remove(std::span<const std::string> names) const {
   if (names.empty()) return {};
   if (is_remote()) {
-    return without_output(rclone("remove files from", {"delete", "--files-from-raw=-", argument()},
-                                 fmt::format("{}\n", fmt::join(names, "\n"))));
+    return without_value(rclone("remove files from", {"delete", "--files-from-raw=-", argument()},
+                                fmt::format("{}\n", fmt::join(names, "\n"))));
   }
   for (const std::string& name : names) {
     const std::string path = (*this / name).argument();
@@ -221,16 +216,16 @@ Result<> Location::remove(std::span<const std::string> names) const {
 
 Result<> Location::upload(const std::string& path) const {
   const Location target = *this / std::filesystem::path(path).filename().string();
-  return without_output(rclone("write to", {"copyto", "--no-check-dest",
-                                            directory(path).canonical_text(), target.argument()}));
+  return without_value(rclone("write to", {"copyto", "--no-check-dest",
+                                           directory(path).canonical_text(), target.argument()}));
 }
 
 Result<> Location::download(std::span<const std::string> names, const std::string& to) const {
   if (names.empty()) return {};
-  return without_output(rclone("read",
-                               {"copy", "--files-from-raw=-", "--no-traverse", "--no-check-dest",
-                                argument(), directory(to).canonical_text()},
-                               fmt::format("{}\n", fmt::join(names, "\n"))));
+  return without_value(rclone("read",
+                              {"copy", "--files-from-raw=-", "--no-traverse", "--no-check-dest",
+                               argument(), directory(to).canonical_text()},
+                              fmt::format("{}\n", fmt::join(names, "\n"))));
 }
 
 Result<std::string> Location::read_start(std::string_view name, size_t bytes) const {

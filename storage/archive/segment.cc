@@ -7,9 +7,9 @@
 #include <cstring>
 #include <memory>
 
+#include "base/parse_number.h"
 #include "base/wire.h"
 #include "storage/snapshot/format/crc64.h"
-#include "storage/snapshot/rdb/rdb_file.h"
 
 namespace raftkv::storage {
 namespace {
@@ -17,8 +17,7 @@ namespace {
 static_assert(std::endian::native == std::endian::little, "records are little-endian");
 
 constexpr std::string_view kSegmentTitle = "raftkv-log 2 ";
-// More than a full segment and the largest entry. A larger file is not ours, and is not loaded.
-constexpr uint64_t kSegmentFileBytesMax = uint64_t{2} << 30;
+constexpr size_t kIndexDigits = 20;
 
 struct RecordHeader {
   uint64_t checksum = 0;  // of the rest of the header, and of the payload
@@ -41,21 +40,27 @@ bool has_whole_record(std::string_view bytes) {
   return bytes.size() - sizeof header >= header.payload_bytes;
 }
 
-Result<std::string> read_segment_file(const std::string& path) {
-  auto file = RAFTKV_TRY(RdbFile::open(path));
-  if (file.remaining() > kSegmentFileBytesMax) {
-    return make_error(ErrorCode::kCorruption, "it is too large");
-  }
-  std::string bytes(file.remaining().value_or(0), '\0');
-  for (size_t done = 0; done < bytes.size();) {
-    const auto count = RAFTKV_TRY(file.read(bytes.data() + done, bytes.size() - done));
-    if (count == 0) bytes.resize(done);
-    done += count;
-  }
-  return bytes;
+}  // namespace
+
+std::string segment_name(raft::Index first, raft::Index last) {
+  if (last == 0) return fmt::format("log-{:020}.open", first);
+  return fmt::format("log-{:020}-{:020}.log", first, last);
 }
 
-}  // namespace
+std::optional<Segment> parse_segment_name(const std::string& directory, std::string_view name) {
+  constexpr size_t kFirstAt = std::string_view("log-").size();
+  constexpr size_t kLastAt = kFirstAt + kIndexDigits + 1;
+  Segment segment{.path = fmt::format("{}/{}", directory, name)};
+  if (name.size() < kLastAt || !parse_number(name.substr(kFirstAt, kIndexDigits), segment.first)) {
+    return std::nullopt;
+  }
+  segment.open = !parse_number(name.substr(kLastAt, kIndexDigits), segment.last);
+  if (segment.open) segment.last = kReadToEndOfFile;
+  const bool sound = segment.first != 0 && segment.first <= segment.last;
+  if (!sound || name != segment_name(segment.first, segment.open ? 0 : segment.last))
+    return std::nullopt;
+  return segment;
+}
 
 void append_archive_record(const raft::Entry& entry, std::string& out) {
   const RecordHeader header{.index = entry.index,
@@ -99,14 +104,10 @@ std::string segment_header(std::string_view cluster_id) {
   return fmt::format("{}{}\n", kSegmentTitle, cluster_id);
 }
 
-Result<> read_segment(const std::string& path, std::string_view cluster_id, raft::Index first,
-                      raft::Index last, const VisitEntry& visit) {
-  const auto content = read_segment_file(path);
-  if (!content) {
-    return make_error(content.error().code,
-                      fmt::format("{} can't be read: {}", path, content.error().text));
-  }
-  std::string_view bytes = *content;
+Result<> read_segment(const Segment& segment, std::string_view bytes, std::string_view cluster_id,
+                      const VisitEntry& visit) {
+  const std::string& path = segment.path;
+  const raft::Index last = segment.last;
   const std::string header = segment_header(cluster_id);
   if (last == kReadToEndOfFile && header.starts_with(bytes)) return {};
   if (!bytes.starts_with(header)) {
@@ -119,7 +120,7 @@ Result<> read_segment(const std::string& path, std::string_view cluster_id, raft
                       fmt::format("{} is damaged, or of a newer release", path));
   }
   bytes.remove_prefix(header.size());
-  for (raft::Index index = first; index <= last; ++index) {
+  for (raft::Index index = segment.first; index <= last; ++index) {
     if (last == kReadToEndOfFile && !has_whole_record(bytes)) break;
     const auto entry = consume_archive_record(bytes, index);
     if (!entry) {

@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -12,6 +13,19 @@
 #include "raft/types.h"
 
 namespace raftkv::storage {
+
+struct Segment {
+  raft::Index first = 0;
+  raft::Index last = 0;  // of an open segment: the last intact entry; first - 1 if it has none
+  bool open = false;     // it is being written, or its writer has crashed
+  std::string path;
+  std::string damage{};  // of an open segment: why what follows `last` can't be read
+};
+
+// Returns a segment's file name. Pass 0 as `last` for a segment that is still open.
+std::string segment_name(raft::Index first, raft::Index last);
+// `last` of an open segment is kReadToEndOfFile. Nothing for the name of any other file.
+std::optional<Segment> parse_segment_name(const std::string& directory, std::string_view name);
 
 void append_archive_record(const raft::Entry& entry, std::string& out);
 // Decodes the record of the entry `index`, and removes it from the front of `bytes`. The error
@@ -25,13 +39,12 @@ std::string segment_header(std::string_view cluster_id);
 // Returns false to end the reading.
 using VisitEntry = std::function<bool(const raft::Entry&)>;
 
-// As `last` of read_segment(): read to the end of the file, and ignore a torn last record.
+// As `last` of a Segment: read to the end of the file, and ignore a torn last record.
 inline constexpr raft::Index kReadToEndOfFile = UINT64_MAX;
 
-// Visits the entries `first` to `last` of a segment that begins with `first`. The whole file is in
-// memory meanwhile. The error names the file, and the entry if one is damaged; the entries before
-// that one have been visited.
-[[nodiscard]] Result<> read_segment(const std::string& path, std::string_view cluster_id,
-                                    raft::Index first, raft::Index last, const VisitEntry& visit);
+// Visits the entries of `segment`, whose file has `bytes`. The error names the file, and the entry
+// if one is damaged; the entries before that one have been visited.
+[[nodiscard]] Result<> read_segment(const Segment& segment, std::string_view bytes,
+                                    std::string_view cluster_id, const VisitEntry& visit);
 
 }  // namespace raftkv::storage

@@ -37,6 +37,10 @@ raftkv_fuzz_target(fuzz_resp resp/*.cc)
 
 raftkv_fuzz_target(fuzz_codec raft/codec*.cc raft/membership.cc)
 
+raftkv_fuzz_target(fuzz_archive storage/archive/location.cc storage/archive/segment.cc
+  storage/snapshot/format/crc64.cc)
+target_link_libraries(fuzz_archive PRIVATE PkgConfig::isal)
+
 raftkv_fuzz_target(fuzz_http server/http/http_request_parser.cc server/http/access.cc
   server/command/core/local_text.cc server/net/sockets.cc)
 set_target_properties(fuzz_http PROPERTIES UNITY_BUILD OFF) # names of two modules would collide

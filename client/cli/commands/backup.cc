@@ -11,6 +11,7 @@
 #include "client/backup/backup_records.h"
 #include "client/backup/retention.h"
 #include "client/backup/shard_backup.h"
+#include "client/backup/system_ports.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/output/json_text.h"
 #include "client/cli/output/progress_line.h"
@@ -189,13 +190,13 @@ class BackupExpectCommand : public CliCommand {
  private:
   int expect(const Console& console, const std::vector<Address>& nodes, const CommonFlags& common,
              const std::string& where) const {
-    ClusterProbe probe(nodes);
-    const auto leader = find_leader(probe, common.timeout());
+    const auto ports = system_ports(nodes);
+    const auto leader = find_leader(*ports, common.timeout());
     const std::chrono::seconds recorded = leader ? leader->backup_max_age(where) : 0s;
     const std::chrono::seconds max_age =
         max_age_.value_or(recorded != 0s ? recorded : kFollowMaxAge);
     const auto reply =
-        leader ? expect_backup(*leader, where, max_age) : std::unexpected(leader.error());
+        leader ? expect_backup(*ports, *leader, where, max_age) : std::unexpected(leader.error());
     if (!reply) return report_error(console, common, reply.error().text);
     console.out(common.json ? dump({{"ok", true}, {"location", where}})
                             : fmt::format("The cluster expects a backup at {} that is at most {} s "
@@ -229,10 +230,10 @@ class BackupEndCommand : public CliCommand {
  private:
   static int end(const Console& console, const std::vector<Address>& nodes,
                  const CommonFlags& common, const std::string& where) {
-    ClusterProbe probe(nodes);
-    const auto leader = find_leader(probe, common.timeout());
+    const auto ports = system_ports(nodes);
+    const auto leader = find_leader(*ports, common.timeout());
     const auto reply =
-        leader ? send_backup_command(*leader, {"END", where}) : std::unexpected(leader.error());
+        leader ? ports->call(leader->address, {"END", where}) : std::unexpected(leader.error());
     if (!reply) return report_error(console, common, reply.error().text);
     if (reply->integer == 0) {
       std::vector<std::string> known;

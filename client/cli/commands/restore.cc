@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 
 #include "client/backup/shard_backup.h"
+#include "client/backup/system_ports.h"
 #include "client/backup/verify.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/output/json_text.h"
@@ -57,11 +58,11 @@ class BackupVerifyCommand : public CliCommand {
   int verify_and_print(const Console& console, const std::vector<Address>& nodes,
                        const CommonFlags& common, const storage::Location& location) {
     const auto notify = [&console](const std::string& text) { console.err(text + "\n"); };
-    const auto report = verify_backup({.nodes = nodes,
-                                       .location = location,
+    const auto report = verify_backup({.location = location,
                                        .timeout = common.timeout(),
                                        .digest_wait = std::chrono::seconds(digest_wait_s_),
-                                       .notify = notify});
+                                       .notify = notify},
+                                      *system_ports(nodes));
     if (!report) return report_error(console, common, report.error().text);
     for (const std::string warning : report->at("warnings")) notify("warning: " + warning);
     console.out(common.json ? dump(*report)

@@ -1,0 +1,102 @@
+#include "tests/sim/backup/backup_world.h"
+
+#include <fmt/format.h>
+
+namespace raftkv::sim::backup {
+
+using namespace std::chrono_literals;
+using Judged = Restorable::Judged;
+
+BackupWorld::BackupWorld(uint64_t seed, bool remote)
+    : random(seed),
+      plan{.nodes = {},
+           .location = *storage::Location::parse(remote ? "s3://backups" : "/backups"),
+           .follow = true,
+           .interval = 5s,
+           .snapshot_every = 6h,
+           .reread_every = 60s,
+           .retry_timeout = 5s} {}
+
+void BackupWorld::trace(std::string_view text) const {
+  if (!verbose) return;
+  const std::chrono::duration<double> time = scheduler.now() - Scheduler().now();
+  fmt::print("{:8.3f} [{}] {}\n", time.count(), cluster.last(), text);
+}
+
+void BackupWorld::fail(const std::string& why) {
+  if (!failure.empty()) return;
+  failure = why;
+  trace("FAILED: " + why);
+  for (const auto& [name, file] : archive) trace(fmt::format("  {} {}", name, file->bytes.size()));
+}
+
+void BackupWorld::note_loss(const std::string& name, uint64_t author, bool silent) {
+  if (const auto file = archive.find(name); file != archive.end())
+    losses_.push_back({name, file->second->bytes, scheduler.now(), author, silent});
+}
+
+FileViews BackupWorld::views(Judged judged) const {
+  // Otherwise the entries before the damage still count.
+  const bool all_or_nothing =
+      judged == Judged::kByContent && refuses_damaged_files && plan.location.is_remote();
+  FileViews files;
+  for (const auto& [name, file] : archive) {
+    if (!all_or_nothing || !is_damaged(name, file->bytes)) files.emplace_back(name, file->bytes);
+  }
+  return files;
+}
+
+Restorable BackupWorld::restorable(Judged judged) const {
+  return {cluster, views(judged), judged};
+}
+
+// Silent damage is found only when a file is read again; the end of a run shows that it is.
+Restorable BackupWorld::restorable_for(uint64_t process, Judged judged) const {
+  constexpr auto kListingAgeMax = 1s;  // for the few files of a run
+  FileViews files = views(judged);
+  for (const Loss& loss : losses_) {
+    const bool is_recent = loss.at >= scheduler.thread_began() - kListingAgeMax;
+    // The name of an open segment does not say what it has.
+    const bool is_read = judged == Judged::kByContent || loss.name.ends_with(".open");
+    if (loss.author != process && (is_recent || (loss.silent && is_read)))
+      files.emplace_back(loss.name, loss.bytes);
+  }
+  return {cluster, files, judged};
+}
+
+void BackupWorld::judge_report(uint64_t process, const std::vector<std::string>& arguments) {
+  const auto index_in = [&](size_t i) { return cluster.index_at(std::stoull(arguments[i])); };
+  report = {.end = index_in(2), .problem = arguments[3]};
+  if (arguments.size() > 4) report.window = {index_in(4), index_in(5), std::stoull(arguments[6])};
+  const IndexWindow window = report.window.value_or(IndexWindow());
+  const std::string claim =
+      fmt::format("{} reports up to {}, oldest {}, continuous from {}, {} gaps '{}'", process,
+                  report.end, window.oldest, window.continuous, window.gaps, report.problem);
+  trace(claim);
+  if (report.end == 0) {
+    if (report.problem.empty()) fail("no problem is named, but " + claim);
+    return;
+  }
+  if (!restorable_for(process, Judged::kByContent).has(report.end))
+    fail("the newest state does not restore, but " + claim);
+  if (!report.window) return;
+  // The cluster compares a window only with earlier ones of the same archive.
+  if (arguments.back() != storage::archive_folder_name(1, kClusterId))
+    fail("the archive is not named, but " + claim);
+  // The window assumes that older files are intact.
+  const Restorable named = restorable_for(process, Judged::kByName);
+  if (!named.has(window.oldest) || !named.has(window.continuous, report.end))
+    fail("files of the window are missing, but " + claim);
+}
+
+void BackupWorld::judge_removal(uint64_t process, const Restorable& before) {
+  const Restorable after = restorable_for(process, Judged::kByContent);
+  for (raft::Index index = cluster.last(); index != 0; --index) {
+    const Time time{std::chrono::microseconds(cluster.entry(index).time_us)};
+    if (plan.keep && time < scheduler.now() - *plan.keep) break;
+    if (before.has(index) && !after.has(index))
+      return fail(fmt::format("{} has removed the state at {} within --keep", process, index));
+  }
+}
+
+}  // namespace raftkv::sim::backup
