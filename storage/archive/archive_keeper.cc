@@ -33,6 +33,8 @@ void ArchiveKeeper::set_listing(std::vector<StoredFile> listing) {
     all.emplace(std::move(listed.name), std::move(file));
   }
   known_ = std::move(all);
+  // Those that still exist count again, and may be needed by the time of the next removal.
+  obsolete_.clear();
 }
 
 void ArchiveKeeper::add_uploaded(const std::string& name, uint64_t size, LogPosition end) {

@@ -1,6 +1,7 @@
 // Single faults, each of which a seed of the simulation has once combined with others.
 #include <gtest/gtest.h>
 
+#include "storage/archive/archive_keeper.h"
 #include "tests/sim/backup/process.h"
 
 namespace raftkv::sim::backup {
@@ -49,6 +50,28 @@ TEST_F(Archiving, TheWindowThatIsReportedLacksTheFilesThatKeepHasJustRemoved) {
     for (int i = 0; i < 3; ++i) back_up_once();
     EXPECT_GT(world_.counts["removals by --keep"], 0U);
     EXPECT_TRUE(reports_the_real_window());
+  });
+}
+
+TEST_F(Archiving, AFailedRemovalIsNotRepeatedOnceItsFilesAreNeededAgain) {
+  run([this] {
+    back_up_once();
+    back_up_once();
+    const auto files = *follower_.open_files(world_.plan.location / "archive");
+    storage::ArchiveKeeper keeper(
+        files, kClusterId, {.now = [this] { return follower_.now(); }, .read_again_after = 1h});
+    const auto check = [&] {
+      keeper.set_listing(*files->list());
+      return keeper.check(0)->base.index;
+    };
+    const raft::Index newest = check();
+    world_.faults.outage_until = follower_.now() + 1s;
+    EXPECT_FALSE(keeper.remove_before(UINT64_MAX));
+    write_for(2s);
+    world_.archive.erase(storage::snapshot_name({world_.cluster.entry(newest).term, newest}));
+    const raft::Index older = check();
+    EXPECT_TRUE(keeper.remove_before(UINT64_MAX));
+    EXPECT_TRUE(world_.restorable().has(older, newest));
   });
 }
 
