@@ -60,7 +60,8 @@ Result<> ClusterBootstrap::import_dump() {
                                  .node_id = config_.node_id,
                                  .flags = {config_.members, config_.cluster_id},
                                  .databases = config_.replica.databases,
-                                 .cluster_version = config_.replica.cluster_version_max};
+                                 .cluster_version = config_.replica.cluster_version_max,
+                                 .shard = config_.replica.shard};
   const auto report = RAFTKV_TRY(import_rdb(options));
   remove_imported_dump(config_.data_dir);
   // Another thread loads the snapshot, and would not reuse the memory that the import has freed.

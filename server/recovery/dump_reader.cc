@@ -155,14 +155,14 @@ class DumpReader {
 
 }  // namespace
 
-Result<std::string> check_dump(const ImportRdbOptions& options, uint32_t shard) {
+Result<std::string> check_dump(const ImportRdbOptions& options) {
   Dump dump{data::Databases(0, options.databases)};
   RAFTKV_TRY(DumpReader(options, false, dump).read());
-  if (const uint32_t of = std::max(dump.shard.record().number, 1U); shard != 0 && shard != of) {
+  if (const uint32_t of = std::max(dump.shard.record().number, 1U); options.shard != of) {
     return std::unexpected(
         fmt::format("{0} has the data of shard {1}, but this node is of shard {2}. Give it the "
-                    "file of shard {2}",
-                    options.file, of, shard));
+                    "file of shard {2}, or the setting shard = {1}",
+                    options.file, of, options.shard));
   }
   return dump.digest;
 }

@@ -46,8 +46,7 @@ struct Dump {
 };
 
 // Validates the file without storing its keys, so it misses duplicate keys. Returns Dump::digest.
-// Unless `shard` is 0, the file must be of that shard. A cluster without shards is shard 1.
-Result<std::string> check_dump(const ImportRdbOptions& options, uint32_t shard = 0);
+Result<std::string> check_dump(const ImportRdbOptions& options);
 
 Result<std::unique_ptr<Dump>> read_dump(const ImportRdbOptions& options, uint64_t hash_seed);
 

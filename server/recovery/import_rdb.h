@@ -26,6 +26,7 @@ struct ImportRdbOptions {
   ClusterFlags flags{};
   uint32_t databases = data::Databases::kDefaultCount;
   uint32_t cluster_version = data::newest_cluster_version();
+  uint32_t shard = 1;  // the file must be of this one; a cluster without shards is shard 1
 };
 
 struct ImportRdbReport {

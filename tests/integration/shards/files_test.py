@@ -164,6 +164,15 @@ class FixedSlots(FilesTestCase):
         with restored:
             self.assertEqual(restored.nodes[0].call("SET", key, "v").code, "CLUSTERDOWN")
 
+    def test_a_node_refuses_the_file_of_another_shard(self):
+        self.start(2)
+        self.cli("export", "--out", f"{self.folder}/dump.rdb")
+        node = self.shards[1].nodes[0]
+        node.kill()
+        shutil.rmtree(node.data_dir)
+        done = subprocess.run([*node.arguments(), f"--import_rdb={self.files('dump')[1]}"], capture_output=True, text=True, timeout=60)
+        self.assertIn("has the data of shard 2, but this node is of shard 1", done.stderr)
+
     def test_a_backup_restores_all_shards_and_misses_none_silently(self):
         self.start(2)
         archives = [one["archive"] for one in self.cli("backup", "--to", self.archive)["shards"]]
