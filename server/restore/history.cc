@@ -29,7 +29,7 @@ bool has_entry(const storage::LogView& log, const storage::SnapshotId& id) {
 void print_progress(std::string_view what, uint64_t done, uint64_t all) {
   constexpr std::chrono::seconds kEvery{3};
   static auto next = std::chrono::steady_clock::now() + kEvery;
-  if (std::chrono::steady_clock::now() < next) return;
+  if (all == 0 || std::chrono::steady_clock::now() < next) return;
   next = std::chrono::steady_clock::now() + kEvery;
   fmt::print(stderr, "{}: {} of {}\n", what, done, all);
 }

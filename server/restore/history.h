@@ -14,7 +14,8 @@
 
 namespace raftkv::server {
 
-// Prints a line to stderr every few seconds, so short steps print nothing.
+// Prints a line to stderr every few seconds, so short steps print nothing. Nor does it while `all`
+// is 0, because it is not known yet.
 void print_progress(std::string_view what, uint64_t done, uint64_t all);
 
 class History {

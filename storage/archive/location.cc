@@ -66,14 +66,23 @@ std::vector<std::string> rclone_environment(bool s3_scheme) {
   return all;
 }
 
-// rclone's last message, in one line.
+// rclone's last message, in one short line: it becomes a part of the doctor's sentences.
 std::string last_rclone_message(std::string errors) {
   for (size_t at = 0; (at = errors.find("\n\t", at)) != std::string::npos;) {
     errors.replace(at, 2, " ");
   }
   for (size_t at = 0; (at = errors.find("\ncaused by", at)) != std::string::npos;) errors[at] = ' ';
   while (errors.ends_with('\n')) errors.pop_back();
-  return errors.substr(errors.rfind('\n') + 1);
+  std::string text = errors.substr(errors.rfind('\n') + 1);
+  text.resize(std::min(text.size(), text.find(", request id:")));
+  const size_t url = text.find(" \"http");
+  if (const size_t end = text.find("\":", url); end != std::string::npos)
+    text.erase(url, end + 1 - url);
+  // The cause comes last.
+  constexpr size_t kBytesMax = 160;
+  if (text.size() <= kBytesMax) return text;
+  text.erase(0, text.size() - kBytesMax);
+  return "... " + text.substr(text.find(' ') + 1);
 }
 
 }  // namespace
@@ -152,6 +161,11 @@ Result<std::string> Location::rclone(std::string_view verb, std::vector<std::str
       fmt::format("cannot {} {}: rclone: {}", verb, text_, why));
 }
 
+Result<> Location::check_program() const {
+  const auto ran = is_remote() ? rclone("use", {"version"}) : "";
+  return ran || ran.error().code != ErrorCode::kRefused ? Result<>() : without_value(ran);
+}
+
 Result<std::vector<StoredFile>> Location::list_directory() const {
   std::vector<StoredFile> files;
   std::error_code error;
@@ -172,7 +186,7 @@ Result<std::vector<StoredFile>> Location::list_directory() const {
 Result<std::vector<StoredFile>> Location::list() const {
   if (!is_remote()) return list_directory();
   // The server's time comes with the listing; rclone's own would cost a request for each file.
-  const auto lines = rclone("list", {"lsf", "--format=stp", "--use-server-modtime", argument()});
+  const auto lines = rclone("list", {"lsf", "--format=stp", "--use-server-modtime", rclone_path()});
   std::vector<StoredFile> files;
   if (!lines && lines.error().code == ErrorCode::kCorruption) return files;
   if (!lines) return std::unexpected(lines.error());
@@ -188,14 +202,14 @@ Result<std::vector<StoredFile>> Location::list() const {
 }
 
 Result<> Location::write(std::string_view name, std::string_view content) const {
-  const std::string file = (*this / name).argument();
+  const std::string file = (*this / name).rclone_path();
   if (!is_remote()) return replace_file(file, content, S_IRUSR | S_IWUSR);
   return without_value(rclone("write to", {"rcat", file}, content));
 }
 
 Result<> Location::rename(std::string_view from, std::string_view to) const {
-  const std::string source = (*this / from).argument();
-  const std::string target = (*this / to).argument();
+  const std::string source = (*this / from).rclone_path();
+  const std::string target = (*this / to).rclone_path();
   if (is_remote()) return without_value(rclone("rename a file in", {"moveto", source, target}));
   if (::rename(source.c_str(), target.c_str()) != 0) return file_operation_error("rename", source);
   return sync_directory(path_);
@@ -204,11 +218,12 @@ Result<> Location::rename(std::string_view from, std::string_view to) const {
 Result<> Location::remove(std::span<const std::string> names) const {
   if (names.empty()) return {};
   if (is_remote()) {
-    return without_value(rclone("remove files from", {"delete", "--files-from-raw=-", argument()},
+    return without_value(rclone("remove files from",
+                                {"delete", "--files-from-raw=-", rclone_path()},
                                 fmt::format("{}\n", fmt::join(names, "\n"))));
   }
   for (const std::string& name : names) {
-    const std::string path = (*this / name).argument();
+    const std::string path = (*this / name).rclone_path();
     if (::unlink(path.c_str()) != 0 && errno != ENOENT) return file_operation_error("remove", path);
   }
   return {};
@@ -216,20 +231,21 @@ Result<> Location::remove(std::span<const std::string> names) const {
 
 Result<> Location::upload(const std::string& path) const {
   const Location target = *this / std::filesystem::path(path).filename().string();
-  return without_value(rclone("write to", {"copyto", "--no-check-dest",
-                                           directory(path).canonical_text(), target.argument()}));
+  return without_value(rclone(
+      "write to",
+      {"copyto", "--no-check-dest", directory(path).canonical_text(), target.rclone_path()}));
 }
 
 Result<> Location::download(std::span<const std::string> names, const std::string& to) const {
   if (names.empty()) return {};
   return without_value(rclone("read",
                               {"copy", "--files-from-raw=-", "--no-traverse", "--no-check-dest",
-                               argument(), directory(to).canonical_text()},
+                               rclone_path(), directory(to).canonical_text()},
                               fmt::format("{}\n", fmt::join(names, "\n"))));
 }
 
 Result<std::string> Location::read_start(std::string_view name, size_t bytes) const {
-  return rclone("read", {"cat", fmt::format("--head={}", bytes), (*this / name).argument()});
+  return rclone("read", {"cat", fmt::format("--head={}", bytes), (*this / name).rclone_path()});
 }
 
 }  // namespace raftkv::storage

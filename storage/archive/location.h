@@ -32,11 +32,13 @@ class Location {
   // The same for all spellings of a directory.
   std::string canonical_text() const;
   // What parse() takes; for a directory, its path.
-  std::string argument() const { return is_remote() ? remote_ + path_ : path_; }
+  std::string argument() const { return text_.starts_with("s3://") ? text_ : rclone_path(); }
   std::string name() const;  // the last part of the path
   Location operator/(std::string_view name) const;
   Location parent() const;
 
+  // Fails if the location is remote, and rclone is not installed. Does not ask the store.
+  [[nodiscard]] Result<> check_program() const;
   // Ascending by name; empty if the folder does not exist.
   [[nodiscard]] Result<std::vector<StoredFile>> list() const;
   [[nodiscard]] Result<> write(std::string_view name, std::string_view content) const;
@@ -53,6 +55,7 @@ class Location {
   Location(std::string text, std::string remote, std::string path)
       : text_(std::move(text)), remote_(std::move(remote)), path_(std::move(path)) {}
 
+  std::string rclone_path() const { return remote_ + path_; }
   Location with_path(std::string path) const;
   Result<std::vector<StoredFile>> list_directory() const;
   Result<std::string> rclone(std::string_view verb, std::vector<std::string> arguments,

@@ -72,6 +72,9 @@ class BackupCommand : public CliCommand {
           console, common,
           "--to is in the data directory of a node. Choose a place on another disk");
     }
+    // Before the cluster is told to expect this backup, and would warn until it is ended.
+    if (const auto found = location->check_program(); !found)
+      return report_error(console, common, found.error().text);
     const bool remote = location->is_remote();
     BackupPlan plan{.nodes = nodes,
                     .location = *location,

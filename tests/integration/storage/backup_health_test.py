@@ -287,6 +287,9 @@ class Rclone(Case):
 
     def test_a_wrong_location_is_explained(self):
         with Cluster(1) as cluster:
+            nodes = "{}:{}".format(*cluster.nodes[0].address)
+            self.assertIn("apt install rclone", offline("backup", "--to", "s3://a/b", "--nodes", nodes, PATH="/nowhere")["error"])
+            self.assertEqual(backup_warning(cluster), "", "a backup that could not begin is not expected")
             self.assertIn("is not a location", cluster.run_cli("backup", "--to", "https://example.invalid/a").stderr)
             failed = online(cluster, "backup", "--to", "unknown:a")
             self.assertRegex(failed["error"], "cannot list unknown:a: rclone: .*config")
