@@ -307,6 +307,8 @@ class Archiver {
     }
     last_ = identity_of(last);
     next_ = index;
+    // Snapshots go on even if no check ever finds one, because the store refuses downloads.
+    if (base_.time_us == 0) base_.time_us = last.time_us;
     progressed_at_ = ports_.now();
     return {};
   }
@@ -317,7 +319,7 @@ class Archiver {
     if (!plan_.follow) return wants_snapshot_ || outcome_.snapshot_index == 0;
     const auto every =
         static_cast<uint64_t>(std::chrono::microseconds(plan_.snapshot_every).count());
-    return wants_snapshot_ || (base_.index != 0 && last_.time_us >= base_.time_us + every);
+    return wants_snapshot_ || (base_.time_us != 0 && last_.time_us >= base_.time_us + every);
   }
 
   void start_snapshot_if_due() {

@@ -92,7 +92,7 @@ class SystemPorts final : public BackupPorts {
 };
 
 Result<TrialRestore> SystemPorts::try_restore(const storage::Location& archive) {
-  if (archive.is_remote()) RAFTKV_TRY(archive.list());
+  RAFTKV_TRY(archive.check_program());
   const auto scratch = RAFTKV_TRY(storage::ScratchDirectory::create());
   const auto ran = RAFTKV_TRY(storage::run_program(
       {.arguments = {server_program(), "--restore=" + archive.argument(),
@@ -105,6 +105,7 @@ Result<TrialRestore> SystemPorts::try_restore(const storage::Location& archive) 
                             "the restore has ended with code {}; it needs as much memory as a node",
                             ran.exit_code)};
   }
+  if (report.value("inconclusive", false)) return std::unexpected(report.value("error", ""));
   report.erase("file");
   const auto number = [&report](const char* name) { return report.value(name, uint64_t{0}); };
   return TrialRestore{.error = report.value("error", ""),

@@ -24,12 +24,13 @@ void print_json(const Json& json) {
   fmt::print("{}\n", json.dump(-1, ' ', false, Json::error_handler_t::replace));
 }
 
-int report_error(std::string_view command, bool json, const std::string& why,
-                 int code = kExitFailed) {
+int report_error(std::string_view command, bool json, const Error& error, int code = kExitFailed) {
+  const bool inconclusive = error.code == ErrorCode::kIo;
   if (json) {
-    print_json({{"ok", false}, {"error", why}});
+    print_json({{"ok", false}, {"error", error.text}, {"inconclusive", inconclusive}});
   } else {
-    fmt::print(stderr, "raftkv-cli {}: {}\n", command, why);
+    fmt::print(stderr, "raftkv-cli {}: {}{}\n", command, error.text,
+               inconclusive ? ". The archive may be intact; try again" : "");
   }
   return code;
 }
@@ -111,6 +112,7 @@ void print_survey(const History& history, const Survey& found) {
 // shard that no archive has at its end.
 Json list_archive(const History& history, bool json, const SlotSet& lacking = {}) {
   Survey found = survey(history, SurveyDepth::kEverything);
+  if (!history.check_no_outage()) return {{"ok", false}};
   if (found.periods.empty()) {
     found.problems.emplace_back("nothing can be restored");
   } else if (const raft::Index last = found.periods.back().last.index; last < history.end()) {
@@ -202,7 +204,7 @@ int run_restore(const RestoreArguments& call) {
     until_us = *parsed;
   }
   const auto files = restore_files(call, until_us);
-  if (!files) return report_error("restore", call.json, files.error().text);
+  if (!files) return report_error("restore", call.json, files.error());
   if (call.json) {
     Json all = Json::array();
     for (const RestoredFile& file : *files) all.push_back(json_of(file));
@@ -225,7 +227,7 @@ int run_restore(const RestoreArguments& call) {
 
 int run_list_backup(const std::string& from, uint32_t shard, bool json) {
   const auto all = History::open_all(from);
-  if (!all) return report_error("backup list", json, all.error().text);
+  if (!all) return report_error("backup list", json, all.error());
   std::vector<ArchivedShard> archives;
   std::vector<std::string> earlier;
   for (const History& history : *all) {
@@ -237,6 +239,8 @@ int run_list_backup(const std::string& from, uint32_t shard, bool json) {
     archives.push_back(archive);
     earlier.push_back(history.path());
   }
+  if (const auto read = all->front().check_no_outage(); !read)
+    return report_error("backup list", json, read.error());
   if (archives.empty())
     return report_error("backup list", json, from + " has no archive of that shard");
   const ArchivedShard newest = archives.back();
@@ -252,6 +256,8 @@ int run_list_backup(const std::string& from, uint32_t shard, bool json) {
     result = list_archive(*newest.history, json);
     earlier.pop_back();
   }
+  if (const auto read = all->front().check_no_outage(); !read)
+    return report_error("backup list", json, read.error());
   if (json) {
     result["earlier_archives"] = earlier;
     print_json(result);

@@ -37,7 +37,7 @@ void print_progress(std::string_view what, uint64_t done, uint64_t all) {
 Result<std::vector<History>> History::open_all(const std::string& text) {
   const auto location = RAFTKV_TRY(storage::Location::parse(text));
   auto listing = location.list();
-  if (!listing) return std::unexpected(listing.error().text);
+  if (!listing) return std::unexpected(listing.error());
   std::vector<storage::Location> places;
   if (!storage::is_archive(location, *listing)) {
     for (const std::string& name : storage::archive_folders(*listing)) {
@@ -48,9 +48,11 @@ Result<std::vector<History>> History::open_all(const std::string& text) {
   if (!in_folders) places.push_back(location);
   std::vector<History> all;
   for (const storage::Location& place : places) {
-    if (in_folders && !(listing = place.list())) return std::unexpected(listing.error().text);
+    if (in_folders && !(listing = place.list())) return std::unexpected(listing.error());
     if (in_folders && listing->empty()) continue;
-    auto history = RAFTKV_TRY(open(place, *listing));
+    const auto files = RAFTKV_TRY(storage::ArchiveFiles::open(place));
+    auto history = RAFTKV_TRY(open(files, *listing));
+    if (!all.empty()) history.downloads_ = all.front().downloads_;
     all.push_back(std::move(history));
   }
   if (all.empty()) return std::unexpected(location.text() + " has only empty archives");
@@ -70,13 +72,14 @@ Result<std::vector<History>> History::open_all(const std::string& text) {
   return all;
 }
 
-Result<History> History::open(const storage::Location& location,
+Result<History> History::open(std::shared_ptr<const storage::ArchiveFiles> files,
                               std::span<const storage::StoredFile> listing) {
   History history;
+  history.files_ = std::move(files);
+  const storage::Location& location = history.files_->location();
   history.path_ = location.text();
   if (storage::is_archive(location, listing)) {
-    auto archive = RAFTKV_TRY(storage::read_archive(location, listing));
-    history.files_ = archive.files;
+    auto archive = RAFTKV_TRY(storage::read_archive(history.files_, listing));
     history.cluster_id_ = history.snapshots_cluster_id_ = archive.cluster_id;
     history.add(std::move(archive));
   } else {
@@ -144,26 +147,38 @@ void History::add_log() {
                    [log](raft::Index from, const auto& visit) { return log->read(from, visit); }});
 }
 
+Result<> History::note_outage(Result<> fetched) const {
+  if (!fetched && fetched.error().code != ErrorCode::kCorruption && *downloads_) {
+    *downloads_ = make_error(ErrorCode::kIo, fetched.error().text);
+  }
+  return fetched;
+}
+
+// For an error of reading a file that was fetched.
+Error History::explain(const std::string& path, const Error& error) const {
+  if (path.empty() || files_->exists(path)) return with_stored_names(error.text);
+  return {ErrorCode::kCancelled, with_stored_names(path) + " was removed meanwhile"};
+}
+
 Result<storage::SnapshotHeader> History::read_header(const storage::ArchivedSnapshot& base) const {
-  auto header = files_ ? files_->read_header(base.path) : storage::read_snapshot_header(base.path);
+  RAFTKV_TRY(check_no_outage());
+  RAFTKV_TRY(note_outage(without_value(files_->fetch_start(base.path))));
+  auto header = files_->read_header(base.path);
   if (!header) return std::unexpected(with_stored_names(header.error().text));
-  return *std::move(header);
+  return header;
+}
+
+Result<storage::SnapshotHeader> History::verify(const storage::ArchivedSnapshot& base) const {
+  RAFTKV_TRY(fetch(base));
+  auto header = files_->verify(base, snapshots_cluster_id_);
+  if (!header) header = std::unexpected(explain(base.path, header.error()));
+  release();
+  return header;
 }
 
 Result<> History::fetch(const storage::ArchivedSnapshot& base) const {
-  if (!files_ || base.path.empty()) return {};
-  if (files_->location().is_remote()) {
-    fmt::print(stderr, "downloading {}\n", with_stored_names(base.path));
-  }
-  return files_->fetch({&base.path, 1});
-}
-
-void History::release() const {
-  if (files_) files_->release();
-}
-
-std::string History::with_stored_names(std::string text) const {
-  return files_ ? files_->with_stored_names(std::move(text)) : text;
+  RAFTKV_TRY(check_no_outage());
+  return base.path.empty() ? Result<>() : note_outage(files_->fetch({&base.path, 1}));
 }
 
 raft::Index History::end() const {
@@ -182,17 +197,15 @@ raft::Index History::last_contiguous_index(raft::Index index) const {
 
 Result<> History::walk(raft::Index after, raft::Index last,
                        const storage::VisitEntry& visit) const {
-  bool keep_going = after < last;
-  std::string damage;
-  if (files_ && keep_going) {
-    std::vector<std::string> paths;
-    for (const EntryRange& run : runs_) {
-      if (run.last > after && run.first <= last) paths.push_back(run.path);
-    }
-    const auto fetched = files_->fetch(paths);
-    if (!fetched && fetched.error().code != ErrorCode::kCorruption) return fetched;
-    if (!fetched) damage = fetched.error().text;
+  if (after >= last) return {};
+  std::vector<std::string> paths;
+  for (const EntryRange& run : runs_) {
+    if (run.last > after && run.first <= last) paths.push_back(run.path);
   }
+  RAFTKV_TRY(check_no_outage());
+  Result<> intact = note_outage(files_->fetch(paths));
+  RAFTKV_TRY(check_no_outage());
+  bool keep_going = true;
   for (const EntryRange& run : runs_) {
     if (!keep_going || run.first > after + 1) break;
     if (run.last <= after) continue;
@@ -203,10 +216,9 @@ Result<> History::walk(raft::Index after, raft::Index last,
       return keep_going = visit(entry) && after < last;
     });
     // Segments may overlap, so another one may have the entry that is damaged in this one.
-    if (!read && damage.empty()) damage = with_stored_names(read.error().text);
+    if (!read && intact) intact = std::unexpected(explain(run.path, read.error()));
   }
-  if (keep_going && !damage.empty()) return std::unexpected(damage);
-  return {};
+  return keep_going ? intact : Result<>();
 }
 
 }  // namespace raftkv::server

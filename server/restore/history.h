@@ -23,8 +23,12 @@ class History {
   // Opens an archive or a data directory, or each archive in a backup location, the oldest first.
   // Never empty.
   static Result<std::vector<History>> open_all(const std::string& location);
+  // Opens one archive or data directory. `listing` is that of `files`.
+  static Result<History> open(std::shared_ptr<const storage::ArchiveFiles> files,
+                              std::span<const storage::StoredFile> listing);
 
   const std::string& path() const { return path_; }
+  bool is_remote() const { return files_->location().is_remote(); }
   const std::string& cluster_id() const { return cluster_id_; }
   // The id that the snapshots must have. Empty for a data directory: its cluster may have got a new
   // id by --force_new_cluster.
@@ -34,14 +38,21 @@ class History {
   const std::vector<storage::ArchivedSnapshot>& bases() const { return bases_; }
   // For a base with a file. Errors are sentences that name it.
   Result<storage::SnapshotHeader> read_header(const storage::ArchivedSnapshot& base) const;
+  // Reads the whole file, and then calls release(). kCancelled: it was removed since the listing.
+  Result<storage::SnapshotHeader> verify(const storage::ArchivedSnapshot& base) const;
   // Makes the file of a base readable at its path, until release().
   Result<> fetch(const storage::ArchivedSnapshot& base) const;
   // Frees the local copies of a remote archive's files.
-  void release() const;
+  void release() const { files_->release(); }
   // See storage::ArchiveFiles::with_stored_names().
-  std::string with_stored_names(std::string text) const;
+  std::string with_stored_names(std::string text) const {
+    return files_->with_stored_names(std::move(text));
+  }
   // Parts that can't be read, so that newer entries may be missing.
   const std::vector<std::string>& problems() const { return problems_; }
+  // Fails with kIo once a download has failed for another reason than damage, in any History of the
+  // same open_all(). What was concluded since then may be wrong, and must not be reported.
+  Result<> check_no_outage() const { return *downloads_; }
 
   // Returns the highest index of any entry or snapshot.
   raft::Index end() const;
@@ -50,6 +61,7 @@ class History {
   // Returns the end of the gapless run of entries after `index`; `index` itself if none does.
   raft::Index last_contiguous_index(raft::Index index) const;
   // Visits the entries after `after` up to `last`, which is at most last_contiguous_index(after).
+  // kCancelled: a segment was removed since the listing.
   [[nodiscard]] Result<> walk(raft::Index after, raft::Index last,
                               const storage::VisitEntry& visit) const;
 
@@ -63,14 +75,15 @@ class History {
     std::string path{};  // of a segment
   };
 
-  static Result<History> open(const storage::Location& location,
-                              std::span<const storage::StoredFile> listing);
+  Result<> note_outage(Result<> fetched) const;
+  Error explain(const std::string& path, const Error& error) const;
   void add(storage::Archive archive);
   void add_data_directory();
   void add_log();
 
   std::string path_;
-  std::shared_ptr<const storage::ArchiveFiles> files_;  // null for a data directory
+  std::shared_ptr<const storage::ArchiveFiles> files_;
+  std::shared_ptr<Result<>> downloads_ = std::make_shared<Result<>>();  // the first outage
   std::string cluster_id_;
   std::string snapshots_cluster_id_;
   std::vector<storage::ArchivedSnapshot> bases_;

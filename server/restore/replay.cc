@@ -201,6 +201,8 @@ Result<OfflineReplayResult> replay_to(const History& history, raft::Index target
       problems.push_back(decisions.error().text);
       break;
     }
+    if (history.is_remote() && index != 0)
+      fmt::print(stderr, "downloading {}\n", history.with_stored_names(base->path));
     const auto fetched = history.fetch(*base);
     auto state =
         fetched ? load_state(*base, history.snapshots_cluster_id()) : Failure(fetched.error());

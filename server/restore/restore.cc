@@ -209,6 +209,7 @@ class ShardRestore {
       if (record->is_alone()) part.file.path = call_.out;
       parts[record->number] = &part;
     }
+    RAFTKV_TRY(archives.front().shard.history->check_no_outage());
     std::vector<RestoredFile> files;
     for (const auto& [number, part] : parts) {
       if (auto named = part->output.publish(part->file.path); !named) return Failure(named.error());
@@ -349,6 +350,7 @@ class SlotRestore {
     result.record = final_record(archives);
     result.file.slots = result.record.restored;
     result.file.warnings = warnings_;
+    RAFTKV_TRY(all.front().check_no_outage());
     RAFTKV_TRY(result.stage(std::move(state)));
     RAFTKV_TRY(result.output.publish(call_.out));
     return std::vector{result.file};
@@ -412,17 +414,12 @@ class SlotRestore {
   std::vector<std::string> warnings_;
 };
 
-}  // namespace
-
-RestoredFiles restore_files(const RestoreArguments& call, std::optional<int64_t> until_us) {
-  StagedFile single(call.out);
-  if (auto opened = single.output.open(); !opened) return Failure(opened.error());
-  const auto all = History::open_all(call.from);
-  if (!all) return Failure(all.error());
-  if (!call.slots.empty()) return SlotRestore(call, until_us).run(*all, single);
-  const History* history = &all->front();
-  if (all->size() > 1 || call.shard > 1 || !call.deployment.empty()) {
-    const auto chosen = choose_archives(list_choices(*all, call, until_us), call);
+RestoredFiles restore_from(const std::vector<History>& all, const RestoreArguments& call,
+                           std::optional<int64_t> until_us, StagedFile& single) {
+  if (!call.slots.empty()) return SlotRestore(call, until_us).run(all, single);
+  const History* history = &all.front();
+  if (all.size() > 1 || call.shard > 1 || !call.deployment.empty()) {
+    const auto chosen = choose_archives(list_choices(all, call, until_us), call);
     if (!chosen) return Failure(chosen.error());
     if (call.shard == 0 && chosen->front().shard.number != 0)
       return ShardRestore(call, until_us).run(*chosen);
@@ -442,8 +439,21 @@ RestoredFiles restore_files(const RestoreArguments& call, std::optional<int64_t>
   }
   if (const SlotSet owned = single.record.owned(); single.file.shard != 0 && !owned.empty())
     single.file.slots = {{owned, single.file.unix_us / 1000}};
-  if (auto named = single.output.publish(call.out); !named) return Failure(named.error());
+  RAFTKV_TRY(history->check_no_outage());
+  RAFTKV_TRY(single.output.publish(call.out));
   return std::vector{single.file};
+}
+
+}  // namespace
+
+RestoredFiles restore_files(const RestoreArguments& call, std::optional<int64_t> until_us) {
+  StagedFile single(call.out);
+  RAFTKV_TRY(single.output.open());
+  const auto all = RAFTKV_TRY(History::open_all(call.from));
+  auto files = restore_from(all, call, until_us, single);
+  // Otherwise the error would advise to do without files that may be intact.
+  RAFTKV_TRY(all.front().check_no_outage());
+  return files;
 }
 
 }  // namespace raftkv::server

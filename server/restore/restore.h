@@ -29,7 +29,7 @@ struct RestoredFile {
 };
 
 // One file, or one for each shard. These have each slot exactly once, and no hidden key. The error
-// is a sentence for the operator.
+// is a sentence for the operator; with kIo it says nothing about the archive.
 Result<std::vector<RestoredFile>> restore_files(const RestoreArguments& call,
                                                 std::optional<int64_t> until_us);
 

@@ -51,7 +51,7 @@ class Surveyor {
       if (auto header = header_of(base)) {
         bases.push_back(*std::move(header));
       } else {
-        survey_.problems.push_back(header.error().text);
+        add_problem(header.error());
       }
     }
     return bases;
@@ -59,12 +59,12 @@ class Surveyor {
 
   Result<SnapshotHeader> header_of(const storage::ArchivedSnapshot& base) {
     if (base.id.index == 0) return SnapshotHeader();
-    if (depth_ == SurveyDepth::kTimes) return history_.read_header(base);
-    RAFTKV_TRY(history_.fetch(base));
-    auto header = storage::verify_archived(base, history_.snapshots_cluster_id());
-    history_.release();
-    if (!header) return std::unexpected(history_.with_stored_names(header.error().text));
-    return *std::move(header);
+    return depth_ == SurveyDepth::kTimes ? history_.read_header(base) : history_.verify(base);
+  }
+
+  // A file that --keep has just removed is no problem: a later listing would not have it either.
+  void add_problem(const Error& error) {
+    if (error.code != ErrorCode::kCancelled) survey_.problems.push_back(error.text);
   }
 
   // Extends the survey from the snapshot `base` up to the snapshot `next` (null: none), or as far
@@ -86,7 +86,7 @@ class Surveyor {
       on_entry(entry);
       return true;
     });
-    if (!walked) survey_.problems.push_back(walked.error().text);
+    if (!walked) add_problem(walked.error());
   }
 
   void on_entry(const raft::Entry& entry) {

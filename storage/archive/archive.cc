@@ -28,6 +28,7 @@ constexpr uint64_t kSegmentFileBytesMax = uint64_t{2} << 30;
 constexpr size_t kFolderTimeChars = std::string_view("20261226T140211Z-").size();
 // More than the header of a snapshot and the first piece of a part.
 constexpr size_t kSnapshotStartBytes = 4 * kPartPieceBytes;
+constexpr std::string_view kStartSuffix = ".start";
 
 // The cluster id in the name of an archive's folder; empty for any other name.
 std::string cluster_of_folder(std::string_view name) {
@@ -94,26 +95,22 @@ Result<> ArchiveFiles::fetch(std::span<const std::string> paths) const {
   if (!location_.is_remote()) return {};
   std::vector<std::string> names;
   for (const std::string& path : paths) {
-    if (std::error_code ignored; !fs::exists(path, ignored)) {
-      names.push_back(fs::path(path).filename());
-    }
+    if (!exists(path)) names.push_back(fs::path(path).filename());
   }
-  return download(names, false);
+  return download(names);
 }
 
-Result<> ArchiveFiles::download(std::span<const std::string> names, bool store_answers) const {
+Result<> ArchiveFiles::download(std::span<const std::string> names) const {
   const auto downloaded = location_.download(names, scratch_->path());
   if (downloaded) return {};
   for (const std::string& name : names) ::unlink((directory() + "/" + name).c_str());
-  if (!store_answers && !location_.list()) {
-    return make_error(ErrorCode::kIo, downloaded.error().text);
-  }
-  // rclone refuses a damaged file if the remote is encrypted or has checksums. Find the first one.
+  if (downloaded.error().code != ErrorCode::kCorruption) return downloaded;
+  // Find the first damaged file.
   if (names.size() == 1) {
     return make_error(ErrorCode::kCorruption, names.front() + ": " + downloaded.error().text);
   }
-  RAFTKV_TRY(download(names.first(names.size() / 2), true));
-  return download(names.subspan(names.size() / 2), true);
+  RAFTKV_TRY(download(names.first(names.size() / 2)));
+  return download(names.subspan(names.size() / 2));
 }
 
 void ArchiveFiles::release() const {
@@ -130,7 +127,13 @@ std::string ArchiveFiles::with_stored_names(std::string text) const {
   for (size_t at = 0; (at = text.find(scratch_->path())) != std::string::npos;) {
     text.replace(at, scratch_->path().size(), location_.text());
   }
+  if (const size_t at = text.find(fmt::format(".rdb{}", kStartSuffix)); at != std::string::npos)
+    text.erase(at + std::string_view(".rdb").size(), kStartSuffix.size());
   return text;
+}
+
+bool ArchiveFiles::exists(const std::string& path) const {
+  return ::access(path.c_str(), F_OK) == 0 || errno != ENOENT;
 }
 
 Result<std::string> ArchiveFiles::read(const std::string& path) const {
@@ -147,16 +150,19 @@ Result<std::string> ArchiveFiles::read(const std::string& path) const {
   return bytes;
 }
 
-Result<SnapshotHeader> ArchiveFiles::read_header(const std::string& path) const {
-  if (std::error_code ignored; !location_.is_remote() || fs::exists(path, ignored)) {
-    return read_snapshot_header(path);
-  }
+Result<std::string> ArchiveFiles::fetch_start(const std::string& path) const {
+  if (!location_.is_remote() || exists(path)) return path;
+  const std::string copy = path + std::string(kStartSuffix);
+  if (exists(copy)) return copy;
   const auto start =
       RAFTKV_TRY(location_.read_start(fs::path(path).filename().string(), kSnapshotStartBytes));
-  RAFTKV_TRY(replace_file(path, start));
-  auto header = read_snapshot_header(path);
-  ::unlink(path.c_str());
-  return header;
+  RAFTKV_TRY(replace_file(copy, start));
+  return copy;
+}
+
+Result<SnapshotHeader> ArchiveFiles::read_header(const std::string& path) const {
+  const std::string start = RAFTKV_TRY(fetch_start(path));
+  return read_snapshot_header(start);
 }
 
 Result<SnapshotHeader> ArchiveFiles::verify(const ArchivedSnapshot& snapshot,
@@ -191,10 +197,10 @@ Result<std::vector<ArchivedSnapshot>> list_snapshots(const std::string& path) {
   return archive_of(*files, "", listing).snapshots;
 }
 
-Result<Archive> read_archive(const Location& location, std::span<const StoredFile> listing) {
-  const auto files = RAFTKV_TRY(ArchiveFiles::open(location));
+Result<Archive> read_archive(const std::shared_ptr<const ArchiveFiles>& files,
+                             std::span<const StoredFile> listing) {
   // The name of the folder comes first: no restore should fail for the marker alone.
-  Archive archive = archive_of(files, cluster_of_folder(location.name()), listing);
+  Archive archive = archive_of(files, cluster_of_folder(files->location().name()), listing);
   std::vector<std::string> paths;
   if (archive.cluster_id.empty()) {
     paths.push_back(fmt::format("{}/{}", files->directory(), kArchiveFile));
@@ -222,9 +228,9 @@ Result<Archive> read_archive(const Location& location, std::span<const StoredFil
 }
 
 Result<Archive> list_archive(const std::string& directory) {
-  const Location location = Location::directory(directory);
-  const auto listing = RAFTKV_TRY(location.list());
-  return read_archive(location, listing);
+  const auto files = RAFTKV_TRY(ArchiveFiles::open(Location::directory(directory)));
+  const auto listing = RAFTKV_TRY(files->list());
+  return read_archive(files, listing);
 }
 
 Result<> read_archived_segment(const Archive& archive, const Segment& segment,

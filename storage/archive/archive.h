@@ -57,11 +57,14 @@ class ArchiveFiles {
     return location_.remove(names);
   }
 
-  // kCorruption: the store answers, but one file can't be read; those before it are fetched.
+  // Skips files that do not exist. kCorruption: one file is damaged; those before it are fetched.
   virtual Result<> fetch(std::span<const std::string> paths) const;
   virtual void release() const;
+  virtual bool exists(const std::string& path) const;
   // A whole segment or marker.
   virtual Result<std::string> read(const std::string& path) const;
+  // The path of a file with at least the start of this snapshot, until release().
+  Result<std::string> fetch_start(const std::string& path) const;
   // read_snapshot_header(), which needs no fetch().
   virtual Result<SnapshotHeader> read_header(const std::string& path) const;
   // verify_archived().
@@ -73,7 +76,7 @@ class ArchiveFiles {
       : location_(std::move(location)), scratch_(std::move(scratch)) {}
 
  private:
-  Result<> download(std::span<const std::string> names, bool store_answers) const;
+  Result<> download(std::span<const std::string> names) const;
 
   const Location location_;
   const std::unique_ptr<ScratchDirectory> scratch_;
@@ -100,7 +103,7 @@ bool is_archive(const Location& location, std::span<const StoredFile> listing);
 Archive archive_of(std::shared_ptr<const ArchiveFiles> files, std::string cluster_id,
                    std::span<const StoredFile> listing);
 // Also reads the marker and the open segments.
-[[nodiscard]] Result<Archive> read_archive(const Location& location,
+[[nodiscard]] Result<Archive> read_archive(const std::shared_ptr<const ArchiveFiles>& files,
                                            std::span<const StoredFile> listing);
 [[nodiscard]] Result<Archive> list_archive(const std::string& directory);
 // The snapshots in any directory, ascending by index.

@@ -85,6 +85,18 @@ std::string last_rclone_message(std::string errors) {
   return "... " + text.substr(text.find(' ') + 1);
 }
 
+// rclone checks a file if the remote is encrypted or has checksums. Only its text tells that a
+// check has failed: the exit code is the same as for a store that is overloaded.
+bool reports_damage(std::string_view errors, bool may_be_encrypted) {
+  // Its words for a last block that fails to decrypt, but also for a connection that keeps
+  // breaking.
+  if (may_be_encrypted && errors.contains("unexpected EOF")) return true;
+  constexpr std::string_view kSigns[] = {
+      "corrupted on transfer", "failed to authenticate decrypted", "not an encrypted file",
+      "too short to be encrypted", "truncated block header"};
+  return std::ranges::any_of(kSigns, [errors](auto sign) { return errors.contains(sign); });
+}
+
 }  // namespace
 
 Result<Location> Location::parse(const std::string& given) {
@@ -150,15 +162,16 @@ Result<std::string> Location::rclone(std::string_view verb, std::vector<std::str
                           " needs the program rclone in PATH: apt install rclone. For a "
                           "directory with ':' in its name, begin with ./");
   }
+  const bool is_lost = result.exit_code == kRcloneDirectoryNotFound ||
+                       (verb == "read" && reports_damage(result.errors, remote_ != kS3Remote));
   std::string why = last_rclone_message(std::move(result.errors));
   const std::string shown = text_.substr(0, text_.size() - path_.size());
   for (size_t at = 0; (at = why.find(remote_, at)) != std::string::npos; at += shown.size()) {
     why.replace(at, remote_.size(), shown);
   }
   if (why.empty()) why = fmt::format("exit code {}", result.exit_code);
-  return make_error(
-      result.exit_code == kRcloneDirectoryNotFound ? ErrorCode::kCorruption : ErrorCode::kIo,
-      fmt::format("cannot {} {}: rclone: {}", verb, text_, why));
+  return make_error(is_lost ? ErrorCode::kCorruption : ErrorCode::kIo,
+                    fmt::format("cannot {} {}: rclone: {}", verb, text_, why));
 }
 
 Result<> Location::check_program() const {

@@ -45,7 +45,8 @@ class Location {
   [[nodiscard]] Result<> rename(std::string_view from, std::string_view to) const;
   [[nodiscard]] Result<> remove(std::span<const std::string> names) const;
 
-  // Only for a remote location. download() skips files that do not exist.
+  // Only for a remote location. download() skips files that do not exist. kCorruption: rclone has
+  // found a file damaged. Any other error says nothing about the files.
   [[nodiscard]] Result<> upload(const std::string& path) const;
   [[nodiscard]] Result<> download(std::span<const std::string> names,
                                   const std::string& directory) const;

@@ -1,8 +1,11 @@
 """Backups to s3://, with a real S3 server."""
 
 import glob
+import http.client
+import http.server
 import os
 import pathlib
+import threading
 import unittest.mock
 
 from tests.harness.archiver import Archiver, backup_age, backup_warning, offline, online, time_between_writes
@@ -11,6 +14,31 @@ from tests.harness.s3 import S3Server
 from tests.integration.storage.backup_test import Case, write
 
 LOCATION = "s3://backups/some/path"
+
+
+class Overloaded(http.server.BaseHTTPRequestHandler):
+    """A proxy for reads. It answers 503 to the requests for which `server.refuses(method, path)`."""
+
+    error_message_format = "<Error><Code>SlowDown</Code><Message>Please reduce your request rate.</Message></Error>"
+
+    def do_GET(self):
+        if self.server.refuses(self.command, self.path.partition("?")[0]):
+            return self.send_error(503)
+        store = http.client.HTTPConnection(*self.server.store)
+        store.request(self.command, self.path, headers=dict(self.headers))
+        reply = store.getresponse()
+        self.send_response_only(reply.status)
+        for name, value in reply.getheaders():
+            if name != "Transfer-Encoding":
+                self.send_header(name, value)
+        self.end_headers()
+        self.wfile.write(reply.read())
+        store.close()
+
+    do_HEAD = do_GET
+
+    def log_message(self, *_):
+        pass
 
 
 class S3(Case):
@@ -63,6 +91,29 @@ class S3(Case):
         self.assertFalse([line for line in self.objects() if any(name in line for name in old)])
         self.assertTrue(offline("backup", "list", LOCATION)["ok"])
         self.assertEqual(glob.glob(self.scratch + "/*/*"), [], "what the killed archiver has left is removed")
+
+    def test_a_store_that_refuses_downloads_is_not_taken_for_damage(self):
+        write(self.node, "SET a 1")
+        self.assertTrue(online(self.cluster, "backup", "--to", LOCATION)["ok"])
+        proxy = self.enterContext(http.server.ThreadingHTTPServer((self.s3.host, 0), Overloaded))
+        proxy.store = (self.s3.host, self.s3.port)
+        threading.Thread(target=proxy.serve_forever).start()
+        self.addCleanup(proxy.shutdown)
+        self.enterContext(unittest.mock.patch.dict(os.environ, AWS_ENDPOINT_URL="http://%s:%d" % proxy.server_address, RCLONE_LOW_LEVEL_RETRIES="1"))
+        for refused in (("GET", ".rdb"), ("GET", ".log"), ("HEAD", ".log")):
+            proxy.refuses = lambda method, path, refused=refused: (method, path[-4:]) == refused
+            verified = online(self.cluster, "backup", "verify", LOCATION)
+            self.assertIn("The archive was not checked", verified["error"])
+            for failed in (verified, offline("restore", LOCATION, "--out", self.out), offline("backup", "list", LOCATION)):
+                self.assertRegex(failed["error"], f"^cannot read {LOCATION}/.*503")
+                self.assertNotRegex(failed["error"], "before_index|request id|:s3:")
+            self.assertEqual(backup_warning(self.cluster), "")
+        proxy.refuses = lambda *_: False
+        self.assertEqual(online(self.cluster, "backup", "verify", LOCATION)["keys"], 1)
+        self.s3.kill()
+        error = offline("backup", "list", LOCATION, **self.s3.environment)["error"]
+        self.assertRegex(error, f"^cannot list {LOCATION}: rclone: .{{,170}}connection refused$")
+        self.assertNotIn("http:", error)
 
     def test_no_write_is_lost_if_the_store_dies_during_uploads(self):
         def is_uploading(archiver, name, size):

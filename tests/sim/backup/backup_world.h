@@ -28,7 +28,8 @@ struct Faults {
   uint64_t node_fails = 0;
   uint64_t crash = 0;
   bool spool_keeps_files = false;  // each removal from it fails
-  Time outage_until{};             // of a remote store; a directory's disk is full
+  bool snapshot_downloads_fail = false;
+  Time outage_until{};  // of a remote store; a directory's disk is full
 };
 
 // The last RAFT.BACKUP DONE.

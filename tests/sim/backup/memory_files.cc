@@ -76,6 +76,8 @@ class MemoryFiles final : public storage::ArchiveFiles {
     for (const std::string& path : paths) {
       const auto file = folder_.find(name_in(path));
       if (file == folder_.end()) continue;
+      if (world_.faults.snapshot_downloads_fail && file->first.ends_with(".rdb"))
+        return result_of(Effect::kNone, "download");
       if (world_.refuses_damaged_files && is_damaged(file->first, file->second->bytes))
         return make_error(ErrorCode::kCorruption, file->first + " fails to authenticate");
       copies_.emplace(file->first, std::make_shared<File>(*file->second));
@@ -83,6 +85,9 @@ class MemoryFiles final : public storage::ArchiveFiles {
     return {};
   }
   void release() const override { copies_.clear(); }
+  bool exists(const std::string& path) const override {
+    return (location().is_remote() ? copies_ : folder_).contains(name_in(path));
+  }
 
   Result<std::string> read(const std::string& path) const override {
     RAFTKV_TRY(result_of(process_.begin_store_call(false), "read " + path));

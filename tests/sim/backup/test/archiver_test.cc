@@ -101,6 +101,19 @@ TEST_F(Archiving, AFileThatCouldNotBeReadOnceIsNotLostForGood) {
   });
 }
 
+TEST_F(Archiving, ASnapshotThatTheStoreNeverDeliversIsFollowedByTheNextInItsTime) {
+  run([this] {
+    back_up_once();
+    world_.plan.follow = true;
+    world_.plan.snapshot_every = 30s;
+    world_.faults.snapshot_downloads_fail = true;
+    follow();
+    EXPECT_EQ(world_.report.problem, "cannot download");
+    write_for(30s);
+    EXPECT_EQ(world_.report.problem, "");
+  });
+}
+
 TEST_F(Archiving, ASnapshotThatStaysInTheSpoolDoesNotHideItsCopyInTheStore) {
   run([this] {
     world_.faults.spool_keeps_files = true;
