@@ -231,12 +231,12 @@ int run_list_backup(const std::string& from, uint32_t shard, bool json) {
   std::vector<ArchivedShard> archives;
   std::vector<std::string> earlier;
   for (const History& history : *all) {
-    const ArchivedShard archive =
-        history.path() == storage::Location::parse(from)->text() && shard == 0
-            ? ArchivedShard{&history}
-            : identify_shard(history);
-    if (shard != 0 && shard != std::max(archive.number, 1U)) continue;
-    archives.push_back(archive);
+    const auto archive = history.path() == storage::Location::parse(from)->text() && shard == 0
+                             ? ArchivedShard{&history}
+                             : identify_shard(history, shard, "");
+    history.release();
+    if (!archive) continue;
+    archives.push_back(*archive);
     earlier.push_back(history.path());
   }
   if (const auto read = all->front().check_no_outage(); !read)

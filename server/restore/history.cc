@@ -7,6 +7,7 @@
 #include <filesystem>
 #include <memory>
 
+#include "storage/archive/shard_files.h"
 #include "storage/log/identity.h"
 #include "storage/log/rocksdb/log_view.h"
 
@@ -160,10 +161,24 @@ Error History::explain(const std::string& path, const Error& error) const {
   return {ErrorCode::kCancelled, with_stored_names(path) + " was removed meanwhile"};
 }
 
-Result<storage::SnapshotHeader> History::read_header(const storage::ArchivedSnapshot& base) const {
+Result<std::string> History::fetch_start(const storage::ArchivedSnapshot& base) const {
   RAFTKV_TRY(check_no_outage());
-  RAFTKV_TRY(note_outage(without_value(files_->fetch_start(base.path))));
-  auto header = files_->read_header(base.path);
+  const auto path = files_->fetch_start(base.path);
+  RAFTKV_TRY(note_outage(without_value(path)));
+  return path;
+}
+
+Result<ShardRecord> History::read_shard_record(const storage::ArchivedSnapshot& base) const {
+  if (base.path.empty()) return ShardRecord();
+  const std::string start = RAFTKV_TRY(fetch_start(base));
+  if (auto record = storage::read_shard_record(start); record || start == base.path) return record;
+  RAFTKV_TRY(fetch(base));
+  return storage::read_shard_record(base.path);
+}
+
+Result<storage::SnapshotHeader> History::read_header(const storage::ArchivedSnapshot& base) const {
+  const std::string start = RAFTKV_TRY(fetch_start(base));
+  auto header = storage::read_snapshot_header(start);
   if (!header) return std::unexpected(with_stored_names(header.error().text));
   return header;
 }

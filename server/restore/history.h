@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "base/error.h"
+#include "base/shard/topology.h"
 #include "storage/archive/archive.h"
 
 namespace raftkv::server {
@@ -38,6 +39,8 @@ class History {
   const std::vector<storage::ArchivedSnapshot>& bases() const { return bases_; }
   // For a base with a file. Errors are sentences that name it.
   Result<storage::SnapshotHeader> read_header(const storage::ArchivedSnapshot& base) const;
+  // Downloads only the start of the file, if that has the record.
+  Result<ShardRecord> read_shard_record(const storage::ArchivedSnapshot& base) const;
   // Reads the whole file, and then calls release(). kCancelled: it was removed since the listing.
   Result<storage::SnapshotHeader> verify(const storage::ArchivedSnapshot& base) const;
   // Makes the file of a base readable at its path, until release().
@@ -76,6 +79,7 @@ class History {
   };
 
   Result<> note_outage(Result<> fetched) const;
+  Result<std::string> fetch_start(const storage::ArchivedSnapshot& base) const;
   Error explain(const std::string& path, const Error& error) const;
   void add(storage::Archive archive);
   void add_data_directory();

@@ -73,10 +73,12 @@ std::vector<ArchiveChoice> list_choices(const std::vector<History>& all,
                                         std::optional<int64_t> until_us) {
   std::vector<ArchiveChoice> choices;
   for (const History& history : all) {
-    ArchiveChoice choice{identify_shard(history), survey(history, SurveyDepth::kTimes).periods};
-    history.release();
-    if (call.shard != 0 && call.shard != std::max(choice.shard.number, 1U)) continue;
-    if (!call.deployment.empty() && call.deployment != choice.shard.deployment()) continue;
+    const auto shard = identify_shard(history, call.shard, call.deployment);
+    if (!shard) {
+      history.release();
+      continue;
+    }
+    ArchiveChoice choice{*shard, survey(history, SurveyDepth::kTimes).periods};
     choice.covers = until_us && has_time(choice.periods, *until_us);
     choices.push_back(std::move(choice));
   }
@@ -127,7 +129,10 @@ Result<std::vector<ArchiveChoice>> choose_archives(std::vector<ArchiveChoice> ch
   if (all.size() > 1 && covering.size() != 1)
     return Failure(fmt::format("there are archives of {} clusters. Name one:{}", all.size(), text));
   const std::string chosen = *(all.size() == 1 ? all : covering).begin();
-  std::erase_if(choices, [&](const ArchiveChoice& choice) { return flag_for(choice) != chosen; });
+  std::erase_if(choices, [&](const ArchiveChoice& choice) {
+    if (flag_for(choice) != chosen) choice.shard.history->release();
+    return flag_for(choice) != chosen;
+  });
   return choices;
 }
 
@@ -196,7 +201,10 @@ class ShardRestore {
     if (call_.before_index != 0)
       return Failure("each shard has its own log, so --before_index needs --shard");
     for (const ArchiveChoice& archive : archives) {
-      if (auto replayed = replay(archive); !replayed) return Failure(replayed.error());
+      const auto supersedes = [&archive](const ArchiveChoice& other) {
+        return is_superseded(archive.shard, other.shard);
+      };
+      if (until_us_ || std::ranges::none_of(archives, supersedes)) RAFTKV_TRY(replay(archive));
     }
     const SlotDivision division = divide_slots(states_);
     if (!division.missing.empty()) return Failure(why_missing(division, archives));
@@ -381,6 +389,9 @@ class SlotRestore {
   // Leaves `file` with a record that owns only the slots of `source`.
   Result<std::unique_ptr<OfflineState>> load(const SlotSource& source, StagedFile& file) {
     auto state = RAFTKV_TRY(file.load(*source.archive->history, source.index));
+    // The slots were found without a look at the snapshot's checksum.
+    if (!(source.slots - file.record.owned()).empty())
+      return Failure(file.file.archive + " has a damaged snapshot; see raftkv-cli backup list");
     std::ranges::copy(file.file.warnings, std::back_inserter(warnings_));
     restored_.push_back({source.slots, file.file.unix_us / 1000});
     file.record = {.number = source.archive->number, .topology = source.archive->topology};

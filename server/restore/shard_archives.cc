@@ -10,22 +10,22 @@
 namespace raftkv::server {
 namespace {
 
-// Calls visit(entry, operation, call) for each write of RAFT.SHARD after `index`,
+// Calls visit(entry, operation, call) for each write of RAFT.SHARD after `index` and up to `last`,
 // until it returns false. Damage ends the walk; a replay reports it.
 template <typename Visit>
-void walk_topology_changes(const History& history, raft::Index index, Visit visit) {
-  std::ignore =
-      history.walk(index, history.last_contiguous_index(index), [&](const raft::Entry& entry) {
-        bool goes_on = true;
-        if (entry.kind != raft::EntryKind::kCommands || !entry.payload) return goes_on;
-        for_each_command(*entry.payload, [&](const CommandSpec& spec, Args args, uint32_t) {
-          const StateOperation operation = spec.operation;
-          if (goes_on && spec.concerns_shards())
-            goes_on = visit(entry, operation, parse_shard_call(operation, args));
-        });
-        return goes_on;
-      });
-  history.release();
+void walk_topology_changes(const History& history, raft::Index index, raft::Index last,
+                           Visit visit) {
+  last = std::min(last, history.last_contiguous_index(index));
+  std::ignore = history.walk(index, last, [&](const raft::Entry& entry) {
+    bool goes_on = true;
+    if (entry.kind != raft::EntryKind::kCommands || !entry.payload) return goes_on;
+    for_each_command(*entry.payload, [&](const CommandSpec& spec, Args args, uint32_t) {
+      const StateOperation operation = spec.operation;
+      if (goes_on && spec.concerns_shards())
+        goes_on = visit(entry, operation, parse_shard_call(operation, args));
+    });
+    return goes_on;
+  });
 }
 
 // False for a state from before the shard has joined its present deployment.
@@ -69,17 +69,11 @@ struct Tenure {
   uint64_t epoch = 0;
 };
 
-// The tenures between `base` and the entry `last`. Nothing is replayed, and no key is stored.
+// The tenures between `base`, which has `record`, and the entry `last`. Nothing is replayed.
 std::vector<Tenure> find_tenures(const ArchivedShard& archive,
-                                 const storage::ArchivedSnapshot& base, raft::Index last) {
+                                 const storage::ArchivedSnapshot& base, ShardRecord record,
+                                 raft::Index last) {
   const History& history = *archive.history;
-  ShardRecord record;
-  if (!base.path.empty()) {
-    if (!history.fetch(base)) return {};
-    auto stored = storage::read_shard_record(base.path);
-    if (!stored) return {};
-    record = *std::move(stored);
-  }
   last = std::min(last, history.last_contiguous_index(base.id.index));
   std::vector<Tenure> tenures;
   SlotMap held = held_slots(archive, record);
@@ -91,9 +85,8 @@ std::vector<Tenure> find_tenures(const ArchivedShard& archive,
     }
   };
   walk_topology_changes(
-      history, base.id.index,
+      history, base.id.index, last,
       [&](const raft::Entry& entry, StateOperation operation, const ShardCall& call) {
-        if (entry.index > last) return false;
         if (operation == StateOperation::kJoinShard) {
           record = {.number = call.shard, .topology = call.topology};
         } else if (operation == StateOperation::kLearnTopology) {
@@ -118,15 +111,21 @@ std::vector<SlotSource> find_slot_sources(
     const std::vector<std::pair<const ArchivedShard*, raft::Index>>& archives,
     const SlotSet& wanted) {
   std::vector<Tenure> tenures;
-  for (const auto& [archive, last] : archives) {
+  for (auto [archive, last] : archives) {
     // An older snapshot can only have an older state of the slots that a newer one has.
     SlotSet open = wanted;
     for (const storage::ArchivedSnapshot& base : std::views::reverse(archive->history->bases())) {
       if (base.id.index > last || open.empty()) continue;
-      for (Tenure& tenure : find_tenures(*archive, base, last)) {
+      const auto record = archive->history->read_shard_record(base);
+      if (!record) continue;
+      for (Tenure& tenure : find_tenures(*archive, base, *record, last)) {
         open = open - tenure.source.slots;
         tenures.push_back(std::move(tenure));
       }
+      // The older files may be many, so they are read once, and not kept.
+      if (!open.empty() && base.id.index != archive->history->bases().back().id.index)
+        archive->history->release();
+      last = base.id.index;
     }
   }
   std::ranges::sort(tenures, std::ranges::greater(),
@@ -146,18 +145,24 @@ std::vector<SlotSource> find_slot_sources(
   return sources;
 }
 
-ArchivedShard identify_shard(const History& history) {
+std::optional<ArchivedShard> identify_shard(const History& history, uint32_t number,
+                                            const std::string& deployment) {
   ArchivedShard shard{.history = &history};
+  const auto is_wanted = [&] {
+    return (number == 0 || number == std::max(shard.number, 1U)) &&
+           (deployment.empty() || deployment == shard.deployment());
+  };
   for (const storage::ArchivedSnapshot& base : std::views::reverse(history.bases())) {
-    if (!base.path.empty()) {
-      if (!history.fetch(base)) continue;
-      const auto record = storage::read_shard_record(base.path);
-      if (!record) continue;
-      shard.number = record->number;
-      shard.topology = record->topology;
-    }
+    const auto record = history.read_shard_record(base);
+    if (!record) continue;
+    shard.number = record->number;
+    shard.topology = record->topology;
+    // A shard that is in service keeps its number and deployment, so its log is not needed.
+    const bool serves = !record->is_alone() && !record->detached && !record->self().left &&
+                        record->self().cluster_id == history.cluster_id();
+    if (serves && !is_wanted()) return std::nullopt;
     walk_topology_changes(
-        history, base.id.index,
+        history, base.id.index, UINT64_MAX,
         [&shard](const raft::Entry&, StateOperation operation, const ShardCall& call) {
           if (operation == StateOperation::kJoinShard) {
             shard.number = call.shard;
@@ -179,9 +184,16 @@ ArchivedShard identify_shard(const History& history) {
   const ShardInfo* first = shard.topology.find(1);
   if (shard.number == 1 && shard.topology.live_shards().size() == 1 && first != nullptr &&
       first->cluster_id != history.cluster_id()) {
-    return {.history = &history};
+    shard = {.history = &history};
   }
-  return shard;
+  return is_wanted() ? std::optional(shard) : std::nullopt;
+}
+
+bool is_superseded(const ArchivedShard& shard, const ArchivedShard& witness) {
+  const ShardInfo* own = shard.topology.find(shard.number);
+  const ShardInfo* known = witness.topology.find(shard.number);
+  return &shard != &witness && own != nullptr && known != nullptr &&
+         (known->grant > own->grant || (known->grant == own->grant && known->left));
 }
 
 SlotDivision divide_slots(const std::vector<ReplayedShard>& states) {
@@ -225,7 +237,7 @@ SlotDivision divide_slots(const std::vector<ReplayedShard>& states) {
 std::optional<int64_t> time_of_takeover(const ReplayedShard& state, const SlotSet& slots,
                                         uint64_t epoch) {
   std::optional<int64_t> unix_us;
-  walk_topology_changes(*state.archive->history, state.index,
+  walk_topology_changes(*state.archive->history, state.index, UINT64_MAX,
                         [&](const raft::Entry& entry, StateOperation, const ShardCall& call) {
                           if (call.topology.slots.newest(slots).epoch >= epoch)
                             unix_us = static_cast<int64_t>(entry.time_us) - state.epoch_us;

@@ -22,8 +22,14 @@ struct ArchivedShard {
   const std::string& deployment() const { return topology.deployment; }
 };
 
-// Reads the newest intact snapshot and the entries after it, without storing a key.
-ArchivedShard identify_shard(const History& history);
+// Reads the start of the newest snapshot and the entries after it, and keeps their copies for a
+// replay. Nothing if the archive is of another shard than `number` (0: any), or of another
+// deployment (empty: any).
+std::optional<ArchivedShard> identify_shard(const History& history, uint32_t number,
+                                            const std::string& deployment);
+// True if another archive of the deployment, `witness`, knows that the group was replaced or has
+// left. Its last state then has no part in the newest state of the deployment.
+bool is_superseded(const ArchivedShard& shard, const ArchivedShard& witness);
 
 // The state of a shard that was replayed.
 struct ReplayedShard {

@@ -16,6 +16,7 @@ void ShardFileReader::take(const RdbReader& reader, RdbReader::Item item) {
   if (item != RdbReader::Item::kAux || !reader.name().ends_with(ShardRecord::kSnapshotPart)) return;
   if (const auto taken = fields_.take(reader.name(), reader.value()); !taken)
     error_ = taken.error().text;
+  has_record_ = reader.value().size() < 2 * kPartPieceBytes;  // two digits for each byte
 }
 
 Result<ShardRecord> ShardFileReader::record() {
@@ -38,8 +39,8 @@ Result<ShardRecord> read_shard_record(const std::string& path) {
   RdbReader reader(source, {.own = true});
   for (ShardFileReader shard;;) {
     const auto item = RAFTKV_TRY(reader.next());
-    if (item == RdbReader::Item::kEnd) return shard.record();
     shard.take(reader, item);
+    if (shard.has_record() || item == RdbReader::Item::kEnd) return shard.record();
   }
 }
 

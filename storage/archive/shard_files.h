@@ -23,17 +23,21 @@ class ShardFileReader {
  public:
   // Call this for each item of the file.
   void take(const RdbReader& reader, RdbReader::Item item);
-  // At the end of the file. The number of the record is 0 if the file has none.
+  // True once the record's last piece was taken. Older releases may not mark it.
+  bool has_record() const { return has_record_; }
+  // After has_record(), or at the end of the file. The number of the record is 0 if the file has
+  // none.
   Result<ShardRecord> record();
   uint64_t keys_in(const SlotSet& slots) const;
 
  private:
   SnapshotHeaderReader fields_;
   std::string error_;
+  bool has_record_ = false;
   std::vector<uint64_t> keys_ = std::vector<uint64_t>(kSlotCount);
 };
 
-// Reads the whole file.
+// Reads only up to the record, so it does not notice all damage.
 Result<ShardRecord> read_shard_record(const std::string& path);
 
 // Which of the files of one deployment has the keys of each slot. Only a shard's claim to its own

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/shard/topology.h"
 
 namespace raftkv::storage {
 
@@ -30,6 +31,9 @@ SnapshotJob::SnapshotJob(data::Databases& databases, SnapshotStore& store,
   for (SnapshotPart* part : parts) {
     PartScan& scan = parts_.emplace_back(PartScan{.part = part});
     part->begin_scan([this, &scan](std::string_view bytes) { take(scan, bytes); });
+    // This part is complete now. It precedes all keys, and its last piece is short or empty. So the
+    // start of a file tells its shard, which spares a restore the download of the rest.
+    if (part->name() == ShardRecord::kSnapshotPart) end_piece(scan);
     std::ranges::move(part->library_codes(), std::back_inserter(libraries_));
   }
 }
