@@ -108,10 +108,9 @@ void print_survey(const History& history, const Survey& found) {
   for (const std::string& problem : found.problems) fmt::print("problem   {}\n", problem);
 }
 
-// Checks all files of the archive, and prints the result unless `json`. `lacking`: slots of its
+// Completes the full survey of an archive, and prints it unless `json`. `lacking`: slots of its
 // shard that no archive has at its end.
-Json list_archive(const History& history, bool json, const SlotSet& lacking = {}) {
-  Survey found = survey(history, SurveyDepth::kEverything);
+Json list_archive(const History& history, Survey found, bool json, const SlotSet& lacking = {}) {
   if (!history.check_no_outage()) return {{"ok", false}};
   if (found.periods.empty()) {
     found.problems.emplace_back("nothing can be restored");
@@ -127,15 +126,17 @@ Json list_archive(const History& history, bool json, const SlotSet& lacking = {}
   return json_of(history, found, found.problems.empty());
 }
 
-// The times that the archives of a shard's replaced groups add. Prints them unless `json`.
+// The times that the archives of a shard's replaced groups add to `periods`. Prints them unless
+// `json`.
 Json list_replaced(const std::vector<ArchivedShard>& shards, uint32_t number, ShardGrant current,
-                   bool json) {
+                   bool json, std::vector<RestorablePeriod>& periods) {
   Json replaced = Json::array();
   for (const ArchivedShard& shard : shards) {
     const ShardInfo* self = shard.topology.find(number);
     if (shard.number != number || self == nullptr || self->grant >= current) continue;
     const std::string& path = shard.history->path();
     for (const RestorablePeriod& period : survey(*shard.history, SurveyDepth::kTimes).periods) {
+      periods.push_back(period);
       replaced.push_back(
           {{"archive", path}, {"first", json_of(period.first)}, {"last", json_of(period.last)}});
       if (json) continue;
@@ -163,23 +164,34 @@ Json list_shards(const std::vector<ArchivedShard>& shards, bool json,
     if (!listed->left) archived = archived | shard.topology.slots.slots_of(shard.number);
   }
   Json result = {{"ok", true}, {"deployment", known.deployment}, {"shards", Json::array()}};
+  std::map<uint32_t, std::vector<RestorablePeriod>> periods;  // of the shards with slots
   for (const auto& [number, info] : known.shards) {
     const auto archive = newest.find(number);
     if (archive == newest.end() && info.left) continue;
     if (!json) fmt::print("shard     {}{}\n", number, info.left ? " (removed)" : "");
     Json one = {{"ok", false}, {"problems", Json::array({"it has no archive here"})}};
     if (archive != newest.end()) {
-      one = list_archive(*archive->second, json, known.slots.slots_of(number) - archived);
+      const Survey found = survey(*archive->second, SurveyDepth::kEverything);
+      periods[number] = found.periods;
+      one = list_archive(*archive->second, found, json, known.slots.slots_of(number) - archived);
       std::erase(earlier, archive->second->path());
     } else if (!json) {
       fmt::print("problem   it has no archive here\n");
     }
-    one["replaced_periods"] = list_replaced(shards, number, info.grant, json);
+    one["replaced_periods"] = list_replaced(shards, number, info.grant, json, periods[number]);
+    if (known.slots.slots_of(number).empty()) periods.erase(number);
     if (!json) fmt::print("\n");
     if (one["ok"] == false) result["ok"] = false;
     one.update({{"shard", number}, {"removed", info.left}});
     result["shards"].push_back(std::move(one));
   }
+  Json& common = result["common_periods"] = Json::array();
+  for (const auto& [first_us, last_us] : common_times(periods)) {
+    common.push_back({{"first", time_text(first_us)}, {"last", time_text(last_us)}});
+    if (!json) fmt::print("common    {} to {}\n", time_text(first_us), time_text(last_us));
+  }
+  if (!json && common.empty() && shards.front().history->check_no_outage())
+    fmt::print("common    no time; restore without --until\n");
   return result;
 }
 
@@ -253,7 +265,7 @@ int run_list_backup(const std::string& from, uint32_t shard, bool json) {
     });
     result = list_shards(archives, json, earlier);
   } else {
-    result = list_archive(*newest.history, json);
+    result = list_archive(*newest.history, survey(*newest.history, SurveyDepth::kEverything), json);
     earlier.pop_back();
   }
   if (const auto read = all->front().check_no_outage(); !read)

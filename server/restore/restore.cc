@@ -234,7 +234,12 @@ class ShardRestore {
     StagedFile& part = staged_.emplace_back(storage::shard_file_name(call_.out, number));
     RAFTKV_TRY(part.output.open());
     if (const auto replayed = part.replay(*archive.shard.history, call_, until_us_); !replayed) {
-      problems_[number] += ". " + replayed.error().text;
+      if (replayed.error().code == ErrorCode::kIo) return replayed;
+      std::string text = replayed.error().text;
+      // An index is one of a single shard.
+      if (const size_t flag = text.find("--before_index"); flag != std::string::npos)
+        text.insert(flag, fmt::format("--shard {} ", number));
+      problems_[number] += ". " + text;
       if (archive.covers || !until_us_) warnings_.push_back(replayed.error().text);
       staged_.pop_back();
       return {};
@@ -252,22 +257,17 @@ class ShardRestore {
   std::string nearest_common_times(const Topology& known,
                                    const std::vector<ArchiveChoice>& archives) const {
     if (!until_us_) return "";
-    const auto is_common = [&](int64_t unix_us) {
-      SlotSet lacking = SlotSet::all();
-      for (const ArchiveChoice& archive : archives) {
-        if (has_time(archive.periods, unix_us))
-          lacking = lacking - known.slots.slots_of(archive.shard.number);
-      }
-      return lacking.empty();
-    };
-    std::set<int64_t> times;
+    std::map<uint32_t, std::vector<RestorablePeriod>> periods;
+    for (const auto& [range, owner] : known.slots.ranges()) periods.try_emplace(owner.shard);
     for (const ArchiveChoice& archive : archives) {
-      for (const RestorablePeriod& period : archive.periods) {
-        if (period.last.unix_us < *until_us_) times.insert(period.last.unix_us);
-        if (period.first.unix_us > *until_us_) times.insert(period.first.unix_us);
-      }
+      if (const auto own = periods.find(archive.shard.number); own != periods.end())
+        std::ranges::copy(archive.periods, std::back_inserter(own->second));
     }
-    std::erase_if(times, std::not_fn(is_common));
+    std::set<int64_t> times;
+    for (const auto& [first_us, last_us] : common_times(periods)) {
+      if (last_us < *until_us_) times.insert(last_us);
+      if (first_us > *until_us_) times.insert(first_us);
+    }
     std::vector<std::string> flags;
     const auto add = [&flags](int64_t us) { flags.push_back("--until '" + time_text(us) + "'"); };
     const auto later = times.upper_bound(*until_us_);
@@ -283,7 +283,9 @@ class ShardRestore {
     if (known.deployment.empty()) {
       std::string text = "no shard of the deployment can be restored";
       for (const auto& [number, problem] : problems_) text += problem;
-      return text;
+      Topology newest = archives.front().shard.topology;
+      for (const ArchiveChoice& archive : archives) newest.merge(archive.shard.topology);
+      return text + nearest_common_times(newest, archives);
     }
     const uint16_t slot = division.missing.ranges().front().first;
     const SlotOwner& owner = known.slots.at(slot);

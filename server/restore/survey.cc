@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <utility>
 #include <variant>
 
 #include "server/replica/format/digest_codec.h"
@@ -178,6 +179,23 @@ std::string time_not_covered_error(const History& history, const Survey& found, 
 
 Survey survey(const History& history, SurveyDepth depth) {
   return Surveyor(history, depth).run();
+}
+
+std::vector<TimeRange> common_times(
+    const std::map<uint32_t, std::vector<RestorablePeriod>>& shards) {
+  if (shards.empty()) return {};
+  std::vector<TimeRange> common = {{INT64_MIN, INT64_MAX}};
+  for (const auto& [number, periods] : shards) {
+    for (const TimeRange& range : std::exchange(common, {})) {
+      for (const RestorablePeriod& period : periods) {
+        const TimeRange both{std::max(range.first_us, period.first.unix_us),
+                             std::min(range.last_us, period.last.unix_us)};
+        if (both.first_us <= both.last_us) common.push_back(both);
+      }
+    }
+  }
+  std::ranges::sort(common, {}, &TimeRange::first_us);
+  return common;
 }
 
 Result<raft::Index> last_index_at_time(const History& history, int64_t unix_us) {

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -42,6 +43,15 @@ enum class SurveyDepth : uint8_t {
   kEverything,  // verifies all snapshots, and all entries that follow one
 };
 Survey survey(const History& history, SurveyDepth depth);
+
+// Unix times; both belong to it.
+struct TimeRange {
+  int64_t first_us = 0;
+  int64_t last_us = 0;
+};
+// The times for which each shard has a period, ascending.
+std::vector<TimeRange> common_times(
+    const std::map<uint32_t, std::vector<RestorablePeriod>>& shards);
 
 // The last entry at or before that time. The error says what can be restored instead.
 Result<raft::Index> last_index_at_time(const History& history, int64_t unix_us);

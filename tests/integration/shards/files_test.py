@@ -173,6 +173,19 @@ class FixedSlots(FilesTestCase):
         done = subprocess.run([*node.arguments(), f"--import_rdb={self.files('dump')[1]}"], capture_output=True, text=True, timeout=60)
         self.assertIn("has the data of shard 2, but this node is of shard 1", done.stderr)
 
+    def test_list_shows_the_times_that_all_shards_have_and_a_refused_time_leads_to_them(self):
+        self.start(2)
+        for _ in range(2):
+            self.cli("backup", "--to", self.archive)
+        (common,) = self.cli("backup", "list", self.archive)["common_periods"]
+        self.assertIn(f"\ncommon    {common['first']} to {common['last']}", offline("backup", "list", self.archive).stdout)
+        for outside, edge in (("2001-01-01T00:00:00Z", "first"), ("2201-01-01T00:00:00Z", "last")):
+            error = offline("restore", self.archive, "--out", f"{self.folder}/no.rdb", "--until", outside).stderr
+            self.assertIn(f"To restore all shards, use --until '{common[edge]}'", error)
+            self.assertEqual(len(self.restore(edge, "--until", common[edge])), 2)
+        self.assertEqual(error.count("--before_index"), 2)
+        self.assertEqual(len(self.restore("one", *re.search(r"--shard 2 --before_index \d+", error)[0].split())), 1)
+
     def test_a_backup_restores_all_shards_and_misses_none_silently(self):
         self.start(2)
         archives = [one["archive"] for one in self.cli("backup", "--to", self.archive)["shards"]]
