@@ -13,6 +13,7 @@ import subprocess
 import tempfile
 import threading
 import unittest
+import unittest.mock
 
 from tests.harness.cluster import BUILD_DIR, CLI, SERVER, Cluster, die_with_parent, main, until
 from tests.harness.shards import Deployment, shard_state
@@ -185,6 +186,47 @@ class FixedSlots(FilesTestCase):
             self.assertEqual(len(self.restore(edge, "--until", common[edge])), 2)
         self.assertEqual(error.count("--before_index"), 2)
         self.assertEqual(len(self.restore("one", *re.search(r"--shard 2 --before_index \d+", error)[0].split())), 1)
+
+    def downloads_of_restore(self, name, *flags):
+        """The whole files that rclone is asked for, each as often as it is."""
+        log, wrapper = f"{self.folder}/{name}-downloads", f"{self.folder}/rclone"
+        script = f"""#!/bin/bash
+            [ "$3" = copy ] || exec {shutil.which("rclone")} "$@"
+            names="$(cat)"
+            sed "s|^|${{7#:local:}}/|" <<<"$names" >>{log}
+            exec {shutil.which("rclone")} "$@" <<<"$names"
+        """
+        with open(wrapper, "w") as file:
+            file.write(script)
+        os.chmod(wrapper, 0o755)
+        with unittest.mock.patch.dict(os.environ, PATH=f"{self.folder}:{os.environ['PATH']}"):
+            done = offline("restore", f":local:{self.archive}", "--out", f"{self.folder}/{name}.rdb", *flags)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        with open(log) as file:
+            return file.read().split()
+
+    def test_a_restore_downloads_no_file_twice_and_only_the_snapshots_that_it_loads(self):
+        with Cluster(1) as earlier:
+            earlier.call("SET", "large", os.urandom(1 << 20))
+            self.cli("backup", "--to", self.archive, deployment=earlier)
+        self.start(2)
+        self.write({self.deployment.key_of(number, "large").encode(): os.urandom(1 << 20) for number in (1, 2)})
+        self.deployment.add(3)
+        self.cli("backup", "--to", self.archive)
+        self.deployment.change("remove", 3)
+        newest = self.cli("backup", "--to", self.archive)["shards"]
+        first, second = (glob.glob(f"{one['archive']}/snapshot-{one['snapshot_index']}-*")[0] for one in newest)
+        deployment = "--deployment=" + self.cli("backup", "list", self.archive)["deployment"]
+        for name, flags, snapshots in (
+            ("all", (), [first, second]),
+            ("slots", ("--shard=2", "--slots=8192-16383"), [second]),
+            ("one", ("--shard=2",), [second]),
+        ):
+            downloads = self.downloads_of_restore(name, deployment, *flags)
+            self.assertCountEqual([path for path in downloads if path.endswith(".rdb")], snapshots)
+            self.assertCountEqual(downloads, set(downloads))
+        self.assertEqual([path for path in downloads if path.startswith(newest[0]["archive"])], [], "the log of another shard")
+        self.assertEqual(self.imported(self.files("all")), self.data)
 
     def test_a_backup_restores_all_shards_and_misses_none_silently(self):
         self.start(2)
