@@ -11,6 +11,7 @@ raftkv_module(server DIRS auth cluster health http net peer process proxy recove
 # Keeps the headers of Boost away from the other files.
 set_source_files_properties(http/http_request_parser.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 raftkv_module(restore DIRS restore LINK raftkv_replica raftkv_log raftkv_archive PROFILE json)
+target_link_libraries(raftkv_restore INTERFACE $<LINK_ONLY:raftkv_server>)  # for recovery/
 
 # The page over HTTP is copied into the program: page_files.cc is compiled anew when the page changes.
 set(page ${CMAKE_CURRENT_SOURCE_DIR}/http/page)

@@ -78,7 +78,7 @@ raftkv_use_profile(raftkv-sim plain)
 set_target_properties(raftkv-sim PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 
 # The archiver and the verifier in a simulated cluster and store.
-raftkv_module(sim_backup DIRS sim/backup EXCLUDE "/test/[^/]*$" LINK raftkv_backup PROFILE json)
+raftkv_module(sim_backup DIRS sim/backup EXCLUDE "/test/[^/]*$" LINK raftkv_backup raftkv_restore PROFILE json)
 raftkv_test(sim/backup/test PROGRAM backup_sim_test ONE_THREAD LINK raftkv_sim_backup)
 
 # Uses jemalloc like the server, because it also measures.

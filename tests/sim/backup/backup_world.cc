@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 namespace raftkv::sim::backup {
 
 using namespace std::chrono_literals;
@@ -62,6 +64,46 @@ Restorable BackupWorld::restorable_for(uint64_t process, Judged judged) const {
       files.emplace_back(loss.name, loss.bytes);
   }
   return {cluster, files, judged};
+}
+
+Restorable BackupWorld::restorable_since(Time began) const {
+  FileViews files = views(Judged::kByContent);
+  for (const Loss& loss : losses_) {
+    if (loss.at >= began) files.emplace_back(loss.name, loss.bytes);
+  }
+  return {cluster, files, Judged::kByContent};
+}
+
+void BackupWorld::judge_list(const server::Survey& found, Time began, const Restorable& before,
+                             bool undisturbed) {
+  const Restorable possible = restorable_since(began);
+  std::vector<bool> listed(cluster.last() + 1);
+  for (const auto& [first, last, epoch_us] : found.periods) {
+    const std::string claim = fmt::format("list shows {} to {}", first.index, last.index);
+    trace(claim);
+    if (!possible.has(first.index, last.index)) fail("not all states restore, but " + claim);
+    for (const server::Moment& edge : {first, last}) {
+      if (cluster.index_at(static_cast<uint64_t>(edge.unix_us)) != edge.index)
+        fail("a time is wrong where " + claim);
+    }
+    for (raft::Index index = first.index; index <= last.index; ++index) listed[index] = true;
+  }
+  if (!undisturbed) return;
+  bool has_changed = false;
+  bool has_damage = std::ranges::any_of(
+      archive, [](const auto& file) { return is_damaged(file.first, file.second->bytes); });
+  for (const Loss& loss : losses_) {
+    if (loss.at < began) continue;
+    has_changed = true;
+    has_damage |= loss.author == kStore || is_damaged(loss.name, loss.bytes);
+  }
+  if (!has_damage && !found.problems.empty())
+    fail("no file is damaged, but list says: " + found.problems.front());
+  // After a file that rclone has refused, the later ones of the same download are missing.
+  if (has_changed || (has_damage && refuses_damaged_files)) return;
+  for (raft::Index index = 1; index <= before.newest(); ++index) {
+    if (before.has(index) && !listed[index]) fail(fmt::format("list lacks the state at {}", index));
+  }
 }
 
 void BackupWorld::judge_report(uint64_t process, const std::vector<std::string>& arguments) {

@@ -10,6 +10,7 @@
 
 #include "base/split_mix.h"
 #include "client/backup/backup_plan.h"
+#include "server/restore/survey.h"
 #include "tests/sim/backup/restorable.h"
 
 namespace raftkv::sim::backup {
@@ -57,6 +58,11 @@ struct BackupWorld {
   Restorable restorable(Restorable::Judged judged = Restorable::Judged::kByContent) const;
   // With the files whose loss the running thread of `process` could not know of.
   Restorable restorable_for(uint64_t process, Restorable::Judged judged) const;
+  // With all files that were lost from `began` on: for a command that has read all that it claims.
+  Restorable restorable_since(Time began) const;
+  // `before`: what was restorable at `began`. `undisturbed`: no call of the command has failed.
+  void judge_list(const server::Survey& found, Time began, const Restorable& before,
+                  bool undisturbed);
   void judge_report(uint64_t process, const std::vector<std::string>& arguments);
   void judge_removal(uint64_t process, const Restorable& before);
 

@@ -28,7 +28,11 @@ class LogCluster {
     raft::Index last = 0;
   };
 
-  explicit LogCluster(const Scheduler& scheduler) : scheduler_(scheduler) { elect(0); }
+  // No archive gets the first entry, so each state needs a snapshot.
+  explicit LogCluster(const Scheduler& scheduler) : scheduler_(scheduler) {
+    elect(0);
+    commit("founded");
+  }
 
   // The port of a node's address is its number.
   static Address address(uint16_t node) { return {"node", node}; }

@@ -35,6 +35,22 @@ Result<> Process::verify() {
   return without_value(verified);
 }
 
+Result<server::Survey> Process::list() {
+  const Files files =
+      *open_files(world_.plan.location / storage::archive_folder_name(1, kClusterId));
+  const auto listing = RAFTKV_TRY(files->list());
+  if (listing.empty()) return std::unexpected("there is no archive");
+  const Time began = now();
+  const Restorable before = world_.restorable();
+  const auto history = RAFTKV_TRY(server::History::open(files, listing));
+  const server::Survey found = survey(history, server::SurveyDepth::kEverything);
+  RAFTKV_TRY(history.check_no_outage());
+  // In a bucket, a failed download must have ended the command.
+  world_.judge_list(found, began, before, failed_local_calls_ == 0 && !crashed_);
+  ++world_.counts[found.problems.empty() ? "good lists" : "lists with problems"];
+  return found;
+}
+
 void Process::crash() {
   if (std::exchange(crashed_, true)) return;
   world_.trace(fmt::format("{} crashes", id_));
@@ -56,6 +72,7 @@ Process::Effect Process::begin_store_call(bool remote) {
   maybe_crash();
   const bool fails =
       crashed_ || world_.chance(remote ? faults.store_fails : faults.store_fails / 8);
+  if (fails && !remote) ++failed_local_calls_;
   return fails ? static_cast<Effect>(1 + world_.random.below(3)) : Effect::kDone;
 }
 
@@ -91,7 +108,7 @@ Result<client::Reply> Process::call(const Address& node, std::vector<std::string
   if (arguments[0] == "DONE") world_.judge_report(id_, arguments);
   if (arguments[0] == "VERIFIED" && arguments[4].empty()) {
     const raft::Index index = world_.cluster.index_at(std::stoull(arguments[3]));
-    if (!world_.restorable_for(id_, Restorable::Judged::kByContent).has(index))
+    if (!world_.restorable_since(restore_began_).has(index))
       world_.fail(fmt::format("the state at {} does not restore, but is verified", index));
   }
   client::Reply reply = world_.cluster.execute(arguments);
@@ -149,6 +166,7 @@ Result<std::unique_ptr<storage::ArchiveOutput>> Process::open_writer(const std::
 Result<client::TrialRestore> Process::try_restore(const storage::Location& archive) {
   if (begin_store_call(archive.is_remote()) != Effect::kDone)
     return make_error(ErrorCode::kIo, "cannot list");
+  restore_began_ = now();
   const Restorable named = world_.restorable(Restorable::Judged::kByName);
   const Restorable intact = world_.restorable();
   const raft::Index index = named.newest();

@@ -19,6 +19,8 @@ class Process final : public client::BackupPorts {
 
   Result<client::BackupOutcome> back_up();
   Result<> verify();
+  // The survey of raftkv-cli backup list, which the world judges.
+  Result<server::Survey> list();
   void stop() { stop_.request_stop(); }
   void crash();
 
@@ -54,6 +56,8 @@ class Process final : public client::BackupPorts {
   const uint64_t id_;
   std::stop_source stop_;
   bool crashed_ = false;
+  uint64_t failed_local_calls_ = 0;
+  Time restore_began_;
   int threads_ = 0;
   Folder spool_;
   Folder location_;  // the folder above the archive, of which only files matter

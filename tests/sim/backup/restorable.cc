@@ -50,8 +50,8 @@ std::pair<raft::Index, bool> scan_segment(const storage::Segment& segment, std::
 bool is_damaged(const std::string& name, std::string_view bytes) {
   if (const auto segment = storage::parse_segment_name("", name))
     return !scan_segment(*segment, bytes).second;
-  return name == storage::kArchiveFile ? bytes != storage::archive_marker(kClusterId)
-                                       : !snapshot_digest_of(bytes);
+  if (name == storage::kArchiveFile) return bytes != storage::archive_marker(kClusterId);
+  return name.ends_with(".rdb") && !snapshot_digest_of(bytes);
 }
 
 Restorable::Restorable(const LogCluster& cluster, const FileViews& files, Judged judged)

@@ -23,6 +23,7 @@ class Storm {
     repeat(world_.plan.follow ? 5s : 20s, [this] { run_process(&Process::back_up); });
     if (world_.chance(250)) repeat_in_storm(60s, [this] { run_second_archiver(); });
     if (world_.chance(500)) repeat_in_storm(60s, [this] { run_process(&Process::verify); });
+    if (world_.chance(500)) repeat_in_storm(40s, [this] { run_process(&Process::list); });
     if (world_.chance(600)) repeat_in_storm(20s, [this] { disturb_cluster(); });
     if (world_.chance(600)) repeat_in_storm(40s, [this] { lose_files(); });
     if (world_.chance(400))

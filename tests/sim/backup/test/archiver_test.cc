@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "storage/archive/archive_keeper.h"
+#include "tests/sim/backup/memory_files.h"
 #include "tests/sim/backup/process.h"
 
 namespace raftkv::sim::backup {
@@ -72,6 +73,24 @@ TEST_F(Archiving, AFailedRemovalIsNotRepeatedOnceItsFilesAreNeededAgain) {
     const raft::Index older = check();
     EXPECT_TRUE(keeper.remove_before(UINT64_MAX));
     EXPECT_TRUE(world_.restorable().has(older, newest));
+  });
+}
+
+TEST_F(Archiving, ListReportsNoProblemForFilesThatAreRemovedWhileItRuns) {
+  run([this] {
+    for (int i = 0; i < 3; ++i) back_up_once();
+    const auto files =
+        *follower_.open_files(world_.plan.location / storage::archive_folder_name(1, kClusterId));
+    const auto history = *server::History::open(files, *files->list());
+    // One snapshot, and then the log after the next one.
+    world_.archive.erase(name_in(history.bases()[0].path));
+    std::erase_if(world_.archive, [&](const auto& file) {
+      const auto segment = storage::parse_segment_name("", file.first);
+      return segment && segment->last <= history.bases()[2].id.index;
+    });
+    const server::Survey found = survey(history, server::SurveyDepth::kEverything);
+    EXPECT_EQ(found.problems, std::vector<std::string>());
+    EXPECT_EQ(found.periods.back().last.index, history.end());
   });
 }
 

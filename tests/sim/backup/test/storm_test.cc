@@ -32,8 +32,9 @@ TEST(ArchiverSim, ClaimsAreTrueAndTheArchiveCatchesUp) {
   }
   for (const auto& [event, count] : counts) fmt::print("{} {}\n", count, event);
   if (seeds < kSeeds || failures != 0) return;
-  for (const char* event : {"crashes", "failed verifications", "files set aside", "full disks",
-                            "gaps in the log", "refused second archivers", "removals by --keep"}) {
+  for (const char* event :
+       {"crashes", "failed verifications", "files set aside", "full disks", "gaps in the log",
+        "good lists", "lists with problems", "refused second archivers", "removals by --keep"}) {
     EXPECT_GT(counts[event], 0U) << event;
   }
 }
