@@ -1,17 +1,19 @@
 """What the proxy, TLS, ACL rules and continuous backups cost, and how long a restore takes."""
 
+import collections
 import contextlib
+import operator
 import os
-import shutil
 import tempfile
 import time
 
 from scripts.bench.load import GET, KEYS, SET, Load, Target, chosen, column, in_turns, ratios
-from scripts.bench.report import machine, print_header, print_row, spread
+from scripts.bench.report import machine, print_header, print_row, progress, spread
 from scripts.bench.servers import SYNC_ALWAYS, Peer, RaftKV, fill, fill_strings, temporary_folder
 from tests.harness.archiver import Archiver, offline, online
 from tests.harness.certificates import Authority
 from tests.harness.cluster import free_port_base
+from tests.harness.s3 import S3Server
 
 WRITES = {"SET c50": Load(SET), "SET c50 P16": Load(SET, pipeline=16)}
 LOADS = WRITES | {"GET c50": Load(GET), "GET c50 P16": Load(GET, pipeline=16)}
@@ -81,37 +83,52 @@ def backup(flags, loads="", rounds=3, seconds=2.0, nodes=3, keys=KEYS, archive_i
         print_costs(chosen(WRITES, loads), Target(cluster, keys), {"the archiver": archived}, rounds, seconds)
 
 
-def restore(flags, rounds=3, keys=1_000_000, value_bytes=1000, peer=None):
-    """How long it takes from an archive in a directory to a node that serves its data.
+def restore(flags, rounds=3, keys=2_000_000, value_bytes=1000, peer=None):
+    """How long a restore from S3 takes, beside a plain download and the peer's load of the same snapshot.
 
-    The peer loads the restored file. The values can't be compressed."""
+    The S3 server runs on this machine, and the values can't be compressed. --dir needs five times the size of the data."""
+    location = "s3://backups/bench"
+    seconds = collections.defaultdict(list)
 
-    def timed(action):
+    @contextlib.contextmanager
+    def timed(step):
+        os.sync()  # so that no step pays for the writes of the one before
         began = time.monotonic()
-        return action(), time.monotonic() - began
+        yield
+        seconds[step].append(time.monotonic() - began)
+        progress(f"{step}: {seconds[step][-1]:.2f} s")
 
-    print(f"{machine()}; {rounds} rounds; {keys:,} keys of {value_bytes} bytes.")
-    seconds = {"raftkv-cli restore": [], "start of a node": [], "both": [], "start of the peer": []}
-    with temporary_folder() as folder:
-        archive, dump = os.path.join(folder, "archive"), os.path.join(folder, "dump.rdb")
+    with temporary_folder() as folder, S3Server(os.path.join(folder, "s3"), volume_mb=1024) as s3:
+        os.environ.update(s3.environment, TMPDIR=folder)
         with RaftKV(1, flags) as cluster:
             for first in range(0, keys, 10_000):
-                fill(cluster, [("SET", f"key:{n}", os.urandom(value_bytes)) for n in range(first, min(first + 10_000, keys))])
-            assert (made := online(cluster, "backup", "--to", archive))["ok"], made
+                pairs = [word for n in range(first, min(first + 10_000, keys)) for word in (f"key:{n}", os.urandom(value_bytes))]
+                fill(cluster, [("MSET", *pairs[at : at + 200]) for at in range(0, len(pairs), 200)])
+            assert (made := online(cluster, "backup", "--to", location))["ok"], made
+        archive = made["archive"].replace("s3://", ":s3:")
+        (snapshot,) = s3.rclone("lsf", "--include=*.rdb", archive, check=True).stdout.split()
+        dump = os.path.join(folder, "dump.rdb")
         for _ in range(rounds):
-            restored, restore_s = timed(lambda: offline("restore", archive, "--out", dump))
-            assert restored.get("keys") == keys, restored
-            with contextlib.ExitStack() as running:
-                cluster = RaftKV(1, [*flags, f"--import_rdb={dump}"])
-                served, start_s = timed(lambda: running.enter_context(cluster).call("DBSIZE", seconds=300))
-                assert served == keys, served
             with Peer(peer, flags=()) as stock:
                 stock.kill()
-                shutil.move(dump, stock.folder.name)
-                _, peer_s = timed(lambda: stock.start(()))
+                with timed("download by rclone"):
+                    s3.rclone("copyto", f"{archive}/{snapshot}", os.path.join(stock.folder.name, "dump.rdb"), check=True)
+                with timed(f"load by {stock.name}"):
+                    stock.start(())
                 assert stock.call("DBSIZE") == keys
-            for values, value in zip(seconds.values(), (restore_s, start_s, restore_s + start_s, peer_s)):
-                values.append(value)
-    print_header("step", "seconds")
+            with timed("raftkv-cli restore"):
+                restored = offline("restore", location, "--out", dump)
+            assert restored.get("keys") == keys, restored
+            cluster = RaftKV(1, [*flags, f"--import_rdb={dump}"])
+            cluster.start_s = 600
+            with contextlib.ExitStack() as running, timed("start of a node with that file"):
+                assert running.enter_context(cluster).call("DBSIZE", seconds=300) == keys
+            size = os.path.getsize(dump)
+            os.remove(dump)
+    download, load, restoring, start = seconds.values()
+    plain = list(map(operator.add, download, load))
+    seconds["restore and start (RTO)"] = list(map(operator.add, restoring, start))
+    print(f"{machine()}; {rounds} rounds; {keys:,} keys of {value_bytes} bytes, {size / 1e9:.2f} GB.")
+    print_header("step", "seconds", "ratio to download plus load")
     for step, values in seconds.items():
-        print_row(step.replace("the peer", stock.name), spread(values, ".2f"))
+        print_row(step, spread(values, ".2f"), spread(list(map(operator.truediv, values, plain)), ".2f"))

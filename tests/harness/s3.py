@@ -13,15 +13,16 @@ PROGRAM = os.path.join(BUILD_DIR, "newer_servers/seaweedfs/bin/weed")
 
 
 class S3Server:
-    """A context manager. It has the bucket "backups"; `environment` has the variables that its clients need."""
+    """A context manager. It has the bucket "backups", in up to 40 volumes; `environment` has the variables that its clients need."""
 
-    def __init__(self, home, host="127.0.0.1"):
+    def __init__(self, home, host="127.0.0.1", volume_mb=64):
         if not os.path.exists(PROGRAM) and not shutil.which("micromamba"):
             raise unittest.SkipTest("micromamba is needed to install the S3 server")
         subprocess.run([os.path.join(SCRIPTS, "dev/newer_servers.sh"), "s3"], env={**os.environ, "RAFTKV_BUILD_DIR": BUILD_DIR}, check=True)
         os.makedirs(home)
         self.home = home
         self.host = host
+        self.volume_mb = volume_mb
         self.port = free_port_base(8)
         self.environment = {
             "AWS_ENDPOINT_URL": f"http://{host}:{self.port}",
@@ -42,7 +43,7 @@ class S3Server:
         names = [f"{part}.port{grpc}" for part in ("s3", "master", "volume", "filer") for grpc in ("", ".grpc")]
         ports = [f"-{name}={self.port + number}" for number, name in enumerate(names)]
         flags = [f"-ip={self.host}", f"-ip.bind={self.host}", "-dir=.", "-s3", "-s3.config=s3.json", "-s3.port.iceberg=0"]
-        flags += ["-master.volumeSizeLimitMB=64", "-volume.max=40", "-volume.minFreeSpace=0", "-master.telemetry=false"]
+        flags += [f"-master.volumeSizeLimitMB={self.volume_mb}", "-volume.max=40", "-volume.minFreeSpace=0", "-master.telemetry=false"]
         flags += ["-master.raftHashicorp", "-master.electionTimeout=1s"]
         with open(os.path.join(self.home, "log"), "ab") as log:
             self.process = subprocess.Popen([PROGRAM, "server", *flags, *ports], cwd=self.home, stdout=log, stderr=log, preexec_fn=die_with_parent)
