@@ -140,6 +140,7 @@ void read_info(NodeStatus& node) {
   node.keys = key_count(info);
   node.cluster_id = info.text("raft_cluster_id");
   node.run_id = info.text("run_id");
+  node.time_ms = number("server_time_usec") / 1000;
   node.member_state = info.text("raft_membership");
   node.voters = info.number("raft_voters").value_or(number("raft_members"));
   for (const std::string_view peer : numbered_fields(info, "raft_peer")) {

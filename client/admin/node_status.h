@@ -53,6 +53,7 @@ struct NodeStatus {
   std::string run_id;                      // changes at each start
   std::string member_state;                // voter, learner, leaving, removed, waiting
   uint64_t voters = 0;                     // 0: unknown
+  uint64_t time_ms = 0;                    // Unix time, by its own clock
   std::map<uint64_t, uint64_t> peer_lags;  // of a leader: entries that each peer lacks, by its id
 
   struct Shard {

@@ -17,12 +17,12 @@ namespace {
 // A backup at another location counts only if the cluster watches it. Any other may be a temporary
 // copy.
 bool has_backup_of_its_slots(const NodeStatus& leader, const std::string& location) {
-  const auto gained_ms = static_cast<int64_t>(leader.shard.gained_time_ms);
+  const uint64_t gained_ms = leader.shard.gained_time_ms;
   return gained_ms == 0 || std::ranges::any_of(leader.backups, [&](const auto& entry) {
            const auto& [where, backup] = entry;
-           // The age is rounded down.
+           // The age is rounded down. The clock of this machine may differ from the cluster's.
            return (where == location || backup.max_age.count() != 0) && backup.age_s &&
-                  unix_now_ms() - static_cast<int64_t>(*backup.age_s + 1) * 1000 >= gained_ms;
+                  leader.time_ms >= gained_ms + (*backup.age_s + 1) * 1000;
          });
 }
 
