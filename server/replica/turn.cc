@@ -23,6 +23,10 @@ bool Replica::end_turn() {
   state_.shard().set_disputed(gossip_.is_disputed());
   release_lost_slots();
   if (consensus_.leading()) lead();
+  const bool may_serve = consensus_.leading()
+                             ? executor_.may_write() && !pause_.holds_writes(monotonic_us())
+                             : executor_.idle() && !dataset_.loading();
+  const bool more_to_serve = observers_.key_waits().advance(may_serve);
   observers_.key_waits().time_out_due(monotonic_us());
   poison_recovery_.advance();
   logins_.begin_turn();
@@ -55,7 +59,8 @@ bool Replica::end_turn() {
   RAFTKV_CHECK(consensus_.leading() || state_.databases().undo().empty(),
                "a node that does not lead has only committed state");
   consensus_.end_turn();
-  return more_in_background || confirms_logins || applier_.more() || executor_.more();
+  return more_in_background || more_to_serve || confirms_logins || applier_.more() ||
+         executor_.more();
 }
 
 // Adopts the core's membership and role.

@@ -271,7 +271,7 @@ class OneNode final : public server::ReplicaPorts {
   }
   std::string why_rejected_by_members() const override { return refusal; }
   std::string refusal;
-  raft::MonotonicUs now_monotonic_us() override { return monotonic_us_; }
+  raft::MonotonicUs now_monotonic_us() override { return monotonic_us_ += us_per_clock_reading; }
   uint64_t now_wall_us() override { return static_cast<uint64_t>(wall_us_); }
   void leadership_changed(const raft::Status&) override {}
   void send_snapshot(raft::NodeId to, const raft::SnapshotMeta&) override {
@@ -296,6 +296,7 @@ class OneNode final : public server::ReplicaPorts {
   std::vector<raft::Index> undecided;
   std::vector<std::string> skipping;
   std::vector<raft::Message> notes;            // that this node has sent, except for versions
+  uint64_t us_per_clock_reading = 0;           // makes all work seem slow
   std::vector<raft::NodeId> snapshots_wanted;  // the followers that need a snapshot
 
  private:

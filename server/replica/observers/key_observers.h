@@ -81,7 +81,7 @@ class KeyObservers final : private KeyListener {
   Gates& gates_;
   const Subscriptions& subscriptions_;
   WatchTable watches_;
-  KeyWaits key_waits_;
+  KeyWaits key_waits_{[this] { return consensus_.ports().now_monotonic_us(); }};
   Tracking tracking_;
   std::vector<std::function<void()>> deferred_;
   uint64_t author_ = 0;      // of the effects that are being delivered

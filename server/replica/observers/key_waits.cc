@@ -71,11 +71,18 @@ void KeyWaits::mark_ready(const AffectedDatabases& databases) {
   }
 }
 
+bool KeyWaits::advance(bool may_serve) {
+  if (!ready_.empty() && !may_serve) return false;
+  spent_us_ = 0;
+  serve_ready();
+  return !ready_.empty();
+}
+
 void KeyWaits::serve_all_ready() {
   serving_ = true;
   all_ready_ = false;
   ++pass_;
-  for (; !ready_.empty(); ready_.pop_front()) {
+  for (; !ready_.empty() && has_time(); ready_.pop_front()) {
     const DatabaseKey& key = ready_.front();
     const auto at = keys_.find(key);
     if (at == keys_.end()) continue;
@@ -83,13 +90,15 @@ void KeyWaits::serve_all_ready() {
     std::vector<Queue> queues;
     for (const auto& [queue, tickets] : at->second.queues) queues.push_back(queue);
     for (const Queue& queue : queues) serve_queue(key, queue);
+    // The rest of its clients wait behind those of the other keys.
+    if (!has_time()) mark_ready(key);
   }
   serving_ = false;
 }
 
 // A client that is served removes itself, so the queue is looked up anew for each.
 void KeyWaits::serve_queue(const DatabaseKey& key, const Queue& queue) {
-  for (Ticket ticket = 0;;) {
+  for (Ticket ticket = 0; has_time();) {
     const auto at = keys_.find(key);
     if (at == keys_.end()) return;
     const auto tickets = at->second.queues.find(queue);
@@ -97,14 +106,23 @@ void KeyWaits::serve_queue(const DatabaseKey& key, const Queue& queue) {
     const auto next = tickets->second.upper_bound(ticket);
     if (next == tickets->second.end()) return;
     ticket = *next;
-    if (!waits_.at(ticket).waiter->serve(key) && queue.competes) return;
+    const uint64_t began_us = clock_us_();
+    // Only a client that has ended uses up time, so that each turn makes progress.
+    if (waits_.at(ticket).waiter->serve(key)) {
+      spent_us_ += clock_us_() - began_us;
+    } else if (queue.competes) {
+      return;
+    }
   }
 }
 
+// XREADGROUP CLAIM is served at its deadline, so this has a budget, too.
 void KeyWaits::time_out_due(uint64_t now_us) {
-  while (!empty() && next_deadline() <= now_us) {
+  if (empty() || next_deadline() > now_us) return;
+  const uint64_t end_us = clock_us_() + kTurnBudgetUs;
+  do {
     waits_.at(deadlines_.begin()->second).waiter->time_out();
-  }
+  } while (!empty() && next_deadline() <= now_us && clock_us_() < end_us);
 }
 
 void KeyWaits::redirect_if(const std::function<bool(std::string_view)>& lost) {

@@ -1,6 +1,7 @@
 // Clients that are blocked on keys (BLPOP, XREAD and their relatives). As in Redis, a change marks
 // its key as ready, and after the command the clients of ready keys are served in the order in
-// which they blocked. A blocked client costs nothing until then. Loop thread only.
+// which they blocked. A blocked client costs nothing until then. One push can wake any number of
+// clients, so those that exceed a turn's time budget are served in later turns. Loop thread only.
 #pragma once
 
 #include <cstddef>
@@ -49,6 +50,11 @@ class KeyWaits {
   // Identifies a blocked command. Tickets increase, and so give the order of blocking.
   using Ticket = uint64_t;
 
+  static constexpr uint64_t kTurnBudgetUs = 200'000;
+
+  // `clock_us` reads the monotonic clock.
+  explicit KeyWaits(std::function<uint64_t()> clock_us) : clock_us_(std::move(clock_us)) {}
+
   // `deadline_us` is on the monotonic clock; UINT64_MAX: none. If a MemoryCeiling stops this,
   // nothing has changed.
   Ticket add(KeyWaiter& waiter, uint64_t deadline_us, Queue queue, std::vector<DatabaseKey> keys);
@@ -70,8 +76,11 @@ class KeyWaits {
   void mark_ready(const AffectedDatabases& databases);
   // Serves the clients of the ready keys, also of those that become ready by that (BLMOVE).
   void serve_ready() {
-    if (!ready_.empty() && !serving_) serve_all_ready();
+    if (!ready_.empty() && !serving_ && has_time()) serve_all_ready();
   }
+  // Renews the budget. If clients are left from an earlier turn, that needs `may_serve`, and serves
+  // them. True if another turn is needed at once.
+  bool advance(bool may_serve);
   // Never 0. Changes with each serve_ready() that has work. No stream gets entries within one.
   uint64_t pass() const { return pass_; }
   void time_out_due(uint64_t now_us);
@@ -93,9 +102,12 @@ class KeyWaits {
     bool ready = false;
   };
 
+  bool has_time() const { return spent_us_ < kTurnBudgetUs; }
   void serve_all_ready();
   void serve_queue(const DatabaseKey& key, const Queue& queue);
 
+  const std::function<uint64_t()> clock_us_;
+  uint64_t spent_us_ = 0;  // on serving clients, since advance()
   Ticket last_ticket_ = 0;
   std::map<Ticket, Wait> waits_;
   std::map<DatabaseKey, Key, DatabaseKeyLess> keys_;

@@ -52,6 +52,29 @@ void lead_with_an_open_entry(OneNode& node, std::initializer_list<std::string_vi
   node.become_leader();
 }
 
+TEST(BlockingPop, ClientsThatTakeLongAreServedInSeveralTurns) {
+  OneNode node({}, 1);
+  std::deque<Client> workers;
+  for (int i = 0; i < 20; ++i)
+    ASSERT_FALSE(workers.emplace_back(node).send("BLMOVE q q LEFT LEFT 0"));
+  Client other(node);
+  ASSERT_FALSE(other.send("BLPOP other 0"));
+  node.settle();
+  const server::KeyWaits& waits = node.replica().observers().key_waits();
+  node.us_per_clock_reading = server::KeyWaits::kTurnBudgetUs / 4;
+  Client producer(node);
+  ASSERT_TRUE(producer.send("LPUSH q job"));
+  ASSERT_TRUE(producer.send("LPUSH other job"));
+  EXPECT_GT(waits.size(), 10U);
+  node.replica().end_turn();
+  node.replica().end_turn();
+  EXPECT_FALSE(waits.contains({0, "other"})) << "the keys take turns";
+  EXPECT_FALSE(waits.empty());
+  node.us_per_clock_reading = 0;
+  node.settle();
+  for (Client& worker : workers) EXPECT_EQ(worker.take(), "$3\r\njob\r\n");
+}
+
 TEST(BlockingPop, DoesNotCountOnAnElementThatANewClientIsTaking) {
   OneNode node({}, 3);
   Client first(node);
