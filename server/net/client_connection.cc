@@ -11,6 +11,7 @@
 #include "resp/peek_keys.h"
 #include "server/command/core/command.h"
 #include "server/command/core/local_text.h"
+#include "server/command/pubsub/subscriptions.h"
 
 namespace raftkv::server {
 namespace {
@@ -27,7 +28,7 @@ constexpr uint64_t kHalfClosedMs = 1000;
 constexpr uint64_t kLingerMs = 1000;
 // While a relay still holds replies for a client that reads nothing.
 constexpr uint64_t kLingerWithRepliesMs = 10'000;
-constexpr uint64_t kSilentRelayMs = 1000;
+constexpr uint64_t kPublishersWaitMs = 1000;
 constexpr uint64_t kQuietMs = 2000;
 constexpr uint64_t kGuessPauseMs = 1000;
 // A client that only logs in and sends one request would cost more to move than to serve.
@@ -179,6 +180,7 @@ void ClientConnection::on_received(size_t bytes) {
 }
 
 void ClientConnection::on_input_end(int status) {
+  if (status == UV_EOF && phase_ == Phase::kLingering && awaits_relay()) return;
   if (status != UV_EOF || phase_ != Phase::kOpen) return close();
   // Received requests are still answered: the client may have closed only its sending side.
   input_ended_ = true;
@@ -272,6 +274,7 @@ bool ClientConnection::execute_next(std::string_view& input) {
   }
   const size_t outstanding = sink_->state().outstanding;
   const Execution execution = sink_->execute(parser.args());
+  awaits_replies_ = true;
   output_.time_command(execution, outstanding, sink_->state().outstanding);
   if (execution == Execution::kWait) {
     // The request stays in the input, and is parsed again after may_resume().
@@ -394,14 +397,23 @@ void ClientConnection::account_memory() {
         now.buffers + socket_bytes_ + (tls ? tls->memory() - tls->input_memory() : 0);
   }
   context_.set_memory(memory_, now);
-  set_delayed(unsent >= context_.options.output_bytes_soft && is_delayed_by_relay());
+  account_backlog(unsent);
 }
 
-// A relay reports when its client does not read. A relay that is silent must not hold publishers.
-bool ClientConnection::is_delayed_by_relay() const {
-  return stream_ == &multiplexed_ && sink_->awaits_messages() &&
-         multiplexed_.buffered_output() == 0 &&
-         uv_now(context_.loop) - output_.last_send_progress_ms() < kSilentRelayMs;
+// Publishers wait for a subscriber whose relay is slow; a relay reports when its client is the slow
+// one. They wait only for messages, and not for long, or one client could stop them all.
+void ClientConnection::account_backlog(size_t unsent) {
+  if (unsent < context_.options.output_bytes_soft) [[likely]] {
+    backlog_since_ms_ = 0;
+    awaits_replies_ &= sink_->state().outstanding != 0;
+    return set_delayed(false);
+  }
+  const uint64_t now = uv_now(context_.loop);
+  if (backlog_since_ms_ == 0) backlog_since_ms_ = now;
+  const Subscriber* subscriber = sink_->state().subscriber;
+  set_delayed(stream_ == &multiplexed_ && multiplexed_.buffered_output() == 0 &&
+              subscriber != nullptr && subscriber->subscribed_to_any() && !awaits_replies_ &&
+              now - backlog_since_ms_ < kPublishersWaitMs);
 }
 
 void ClientConnection::set_delayed(bool delayed) {
@@ -504,12 +516,16 @@ bool ClientConnection::has_no_more_work() const {
   return sink_->finished() || (phase_ == Phase::kDraining && sink_->state().outstanding == 0);
 }
 
+// A relay closes its stream when it has passed all replies on. A stranger gets no time for that.
+bool ClientConnection::awaits_relay() const {
+  return logged_in_ && stream_ == &multiplexed_ && !multiplexed_.has_hung_up();
+}
+
 // Ends the connection once all replies are sent: closes it, or lingers if the client may still
 // send. It also lingers until a relay has passed the replies on, which are counted until then.
 void ClientConnection::finish() {
   if (phase_ == Phase::kLingering) return;
-  const bool relayed = stream_ == &multiplexed_ && !multiplexed_.has_hung_up();
-  if (!linger_ || (input_ended_ && !(relayed && logged_in_))) return close();
+  if (!linger_ || (input_ended_ && !awaits_relay())) return close();
   phase_ = Phase::kLingering;
   sink_->stop_listening();
   deadline_ms_ = uv_now(context_.loop) + kLingerMs;

@@ -129,11 +129,12 @@ class ClientConnection final : public SessionOwner, private DuplexStream::Owner 
   void on_output_progress() override;
   void on_closed() override;
   void account_memory();
-  bool is_delayed_by_relay() const;
+  void account_backlog(size_t unsent);
   void set_delayed(bool delayed);
   size_t free_client_memory() const;
   void close_for_output();
   bool has_no_more_work() const;
+  bool awaits_relay() const;
   void finish();
   void mark_dirty();
 
@@ -150,13 +151,14 @@ class ClientConnection final : public SessionOwner, private DuplexStream::Owner 
   Phase phase_ = Phase::kOpen;
   const ClientRoute route_;
   uint8_t declined_moves_ = 0;
-  uint8_t open_streams_ = 1;  // 2 after move_to(), until socket_ has closed
-  bool blocked_ = false;      // the request at the front of input_ returned kWait
-  bool resume_ = false;       // may_resume() was called after that
-  bool throttled_ = false;    // execution stopped at a limit, with input left
-  bool logged_in_ = false;    // or needs no password. Stays true after RESET
-  bool was_queued_ = false;   // its pending input has waited in the overload queue
-  bool delayed_ = false;      // it counts for ConnectionContext::delayed_subscribers
+  uint8_t open_streams_ = 1;     // 2 after move_to(), until socket_ has closed
+  bool blocked_ = false;         // the request at the front of input_ returned kWait
+  bool resume_ = false;          // may_resume() was called after that
+  bool throttled_ = false;       // execution stopped at a limit, with input left
+  bool logged_in_ = false;       // or needs no password. Stays true after RESET
+  bool was_queued_ = false;      // its pending input has waited in the overload queue
+  bool delayed_ = false;         // it counts for ConnectionContext::delayed_subscribers
+  bool awaits_replies_ = false;  // its unsent output may have replies, and not only messages
   bool killed_ = false;
   bool hung_up_ = false;      // killed, and the output is not sent
   bool input_ended_ = false;  // the client sends no more
@@ -165,6 +167,7 @@ class ClientConnection final : public SessionOwner, private DuplexStream::Owner 
   std::optional<FairQueue<ClientConnection>::Position> queued_;  // implies throttled_
   uint64_t execution_ms_ = 0;        // of its last reading and executing
   uint64_t sending_ms_ = 0;          // of the longest write since then
+  uint64_t backlog_since_ms_ = 0;    // since when its output is full; 0: it is not
   uint64_t received_ms_ = 0;         // loop time of the last input, or of start()
   uint64_t deadline_ms_ = 0;         // when to close, if input_ended_ or while lingering
   uint64_t anonymous_since_ms_ = 0;  // for the login timeout

@@ -9,10 +9,12 @@ Result<SaveWait> SaveWait::begin(Replica& replica) {
   if (applied == 0) return std::unexpected(std::string("ERR this node has nothing to save yet"));
   // A node that already refuses writes still saves, because that may be the last chance.
   const SnapshotStatus& status = replica.snapshot_status();
-  if (status.index < applied && replica.dataset().snapshots().snapshot_would_stop_writes() &&
+  if (status.index < applied && !status.in_progress &&
+      replica.dataset().snapshots().snapshot_would_stop_writes() &&
       !replica.consensus().ports().disk_full()) {
     return std::unexpected(
-        "ERR a snapshot could leave this node too little disk space for writes; enlarge its disk");
+        "ERR a snapshot could leave this node too little disk space for writes; enlarge its disk. "
+        "BGSAVE and redis-cli --rdb take one anyway");
   }
   // If the newest snapshot is up to date, the request takes no new one, but updates LASTSAVE.
   if (status.index >= applied) replica.dataset().request_snapshot();

@@ -121,7 +121,16 @@ void KeyWaits::time_out_due(uint64_t now_us) {
   if (empty() || next_deadline() > now_us) return;
   const uint64_t end_us = clock_us_() + kTurnBudgetUs;
   do {
-    waits_.at(deadlines_.begin()->second).waiter->time_out();
+    const Ticket ticket = deadlines_.begin()->second;
+    const Wait& wait = waits_.at(ticket);
+    // Its element may have arrived in time, in a turn whose budget was used up.
+    const auto is_ready = [this](const DatabaseKey& key) { return keys_.at(key).ready; };
+    if (!ready_.empty() && std::ranges::any_of(wait.keys, is_ready)) {
+      constexpr uint64_t kPostponedUs = 10'000;
+      set_deadline(ticket, now_us + kPostponedUs);
+    } else {
+      wait.waiter->time_out();
+    }
   } while (!empty() && next_deadline() <= now_us && clock_us_() < end_us);
 }
 

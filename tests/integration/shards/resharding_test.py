@@ -299,7 +299,7 @@ class ExactCopies(ReshardingTestCase):
         self.start(target_flags=["--max_entry_bytes=1000000"])
         large = random.randbytes(3_000_000)
         self.source.call("RPUSH", "{b}list", "first", large, "last")
-        self.source.call("EXPIRE", "{b}list", 1000)
+        self.source.call("EXPIRE", "{b}list", 10_000)
         self.source.call("HSET", "{b}hash" + "h" * 900_000, "field", large[:900_000])
         self.source.call("XADD", "{b}stream", "*", "field", large)
         self.assertEqual(self.assert_moved_exactly(self.held_mover("move", "0-16383", "--to", 2)), 3)

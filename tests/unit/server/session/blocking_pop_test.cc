@@ -58,7 +58,7 @@ TEST(BlockingPop, ClientsThatTakeLongAreServedInSeveralTurns) {
   for (int i = 0; i < 20; ++i)
     ASSERT_FALSE(workers.emplace_back(node).send("BLMOVE q q LEFT LEFT 0"));
   Client other(node);
-  ASSERT_FALSE(other.send("BLPOP other 0"));
+  ASSERT_FALSE(other.send("BLPOP other 0.001"));
   node.settle();
   const server::KeyWaits& waits = node.replica().observers().key_waits();
   node.us_per_clock_reading = server::KeyWaits::kTurnBudgetUs / 4;
@@ -72,6 +72,7 @@ TEST(BlockingPop, ClientsThatTakeLongAreServedInSeveralTurns) {
   EXPECT_FALSE(waits.empty());
   node.us_per_clock_reading = 0;
   node.settle();
+  EXPECT_THAT(other.take(), HasSubstr("job")) << "its element has arrived before its timeout";
   for (Client& worker : workers) EXPECT_EQ(worker.take(), "$3\r\njob\r\n");
 }
 
