@@ -58,7 +58,7 @@ Result<raft::Index> find_target(const History& history, const RestoreArguments& 
 // An archive among which a restore has to choose.
 struct ArchiveChoice {
   ArchivedShard shard;
-  std::vector<RestorablePeriod> periods;
+  std::vector<RestorablePeriod> periods{};  // only with --until
   bool covers = false;  // the time of --until
 };
 
@@ -78,7 +78,9 @@ std::vector<ArchiveChoice> list_choices(const std::vector<History>& all,
       history.release();
       continue;
     }
-    ArchiveChoice choice{*shard, survey(history, SurveyDepth::kTimes).periods};
+    // The survey reads from every snapshot, and an old one that is unreadable would stop the restore.
+    ArchiveChoice choice{*shard};
+    if (until_us) choice.periods = survey(history, SurveyDepth::kTimes).periods;
     choice.covers = until_us && has_time(choice.periods, *until_us);
     choices.push_back(std::move(choice));
   }
@@ -99,6 +101,14 @@ void drop_replaced(std::vector<ArchiveChoice>& choices) {
   if (!std::ranges::all_of(choices, is_replaced)) std::erase_if(choices, is_replaced);
 }
 
+std::string describe(const ArchivedShard& shard) {
+  const auto periods = survey(*shard.history, SurveyDepth::kTimes).periods;
+  return (shard.number == 0 ? "" : fmt::format("shard {}: ", shard.number)) +
+         (periods.empty() ? "restores nothing"
+                          : fmt::format("{} to {}", time_text(periods.front().first.unix_us),
+                                        time_text(periods.back().last.unix_us)));
+}
+
 // Returns the archive of one cluster, or those of all shards of one deployment. Chooses only if the
 // time leaves no doubt: the newest archive may be of an empty cluster that was started after the
 // disaster.
@@ -112,22 +122,17 @@ Result<std::vector<ArchiveChoice>> choose_archives(std::vector<ArchiveChoice> ch
   };
   std::set<std::string> all;
   std::set<std::string> covering;
-  std::string text;
   for (const ArchiveChoice& choice : choices) {
-    const std::string flag = flag_for(choice);
-    if (choice.covers) covering.insert(flag);
-    all.insert(flag);
-    const auto& periods = choice.periods;
-    text += fmt::format(
-        "\n  {}  ({}{})", flag,
-        choice.shard.number == 0 ? "" : fmt::format("shard {}: ", choice.shard.number),
-        periods.empty() ? "restores nothing"
-                        : fmt::format("{} to {}", time_text(periods.front().first.unix_us),
-                                      time_text(periods.back().last.unix_us)));
+    if (choice.covers) covering.insert(flag_for(choice));
+    all.insert(flag_for(choice));
   }
   if (all.empty()) return Failure(call.from + " has no archive of that shard or deployment");
-  if (all.size() > 1 && covering.size() != 1)
-    return Failure(fmt::format("there are archives of {} clusters. Name one:{}", all.size(), text));
+  if (all.size() > 1 && covering.size() != 1) {
+    std::string text = fmt::format("there are archives of {} clusters. Name one:", all.size());
+    for (const ArchiveChoice& choice : choices)
+      text += fmt::format("\n  {}  ({})", flag_for(choice), describe(choice.shard));
+    return Failure(text);
+  }
   const std::string chosen = *(all.size() == 1 ? all : covering).begin();
   std::erase_if(choices, [&](const ArchiveChoice& choice) {
     if (flag_for(choice) != chosen) choice.shard.history->release();

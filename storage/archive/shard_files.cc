@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "storage/snapshot/rdb/rdb_file.h"
+#include "storage/snapshot/shard_checksum.h"
 
 namespace raftkv::storage {
 
@@ -13,10 +14,13 @@ std::string shard_file_name(const std::string& path, uint32_t shard) {
 
 void ShardFileReader::take(const RdbReader& reader, RdbReader::Item item) {
   if (item == RdbReader::Item::kKey) ++keys_[key_slot(reader.key())];
+  if (item == RdbReader::Item::kAux && reader.name() == kShardChecksumField) {
+    auto parts = SnapshotHeaderReader(fields_).take_parts();
+    has_record_ = reader.value() == shard_checksum(parts[std::string(ShardRecord::kSnapshotPart)]);
+  }
   if (item != RdbReader::Item::kAux || !reader.name().ends_with(ShardRecord::kSnapshotPart)) return;
   if (const auto taken = fields_.take(reader.name(), reader.value()); !taken)
     error_ = taken.error().text;
-  has_record_ = reader.value().size() < 2 * kPartPieceBytes;  // two digits for each byte
 }
 
 Result<ShardRecord> ShardFileReader::record() {

@@ -23,7 +23,7 @@ class ShardFileReader {
  public:
   // Call this for each item of the file.
   void take(const RdbReader& reader, RdbReader::Item item);
-  // True once the record's last piece was taken. Older releases may not mark it.
+  // True once the whole record was taken, and has matched its own checksum. A file may lack that.
   bool has_record() const { return has_record_; }
   // After has_record(), or at the end of the file. The number of the record is 0 if the file has
   // none.
@@ -37,7 +37,7 @@ class ShardFileReader {
   std::vector<uint64_t> keys_ = std::vector<uint64_t>(kSlotCount);
 };
 
-// Reads only up to the record, so it does not notice all damage.
+// Reads only up to the record if that has a checksum, and else the whole file.
 Result<ShardRecord> read_shard_record(const std::string& path);
 
 // Which of the files of one deployment has the keys of each slot. Only a shard's claim to its own

@@ -7,6 +7,7 @@
 #include "base/parse_number.h"
 #include "raft/codec.h"
 #include "storage/data/cluster_version.h"
+#include "storage/snapshot/shard_checksum.h"
 
 namespace raftkv::storage {
 namespace {
@@ -129,7 +130,7 @@ void encode_part_piece(std::string_view part, std::string_view piece, RdbEncoder
 }
 
 Result<> SnapshotHeaderReader::take(std::string_view name, std::string_view value) {
-  if (!name.starts_with(kOwnAuxFieldPrefix)) return {};
+  if (!name.starts_with(kOwnAuxFieldPrefix) || name == kShardChecksumField) return {};
   const auto set = [&](uint64_t& fact, bool& has) -> Result<> {
     const auto parsed = RAFTKV_TRY(parse_aux_number(name, value));
     fact = parsed;

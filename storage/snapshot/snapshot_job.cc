@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/shard/topology.h"
+#include "storage/snapshot/shard_checksum.h"
 
 namespace raftkv::storage {
 
@@ -30,10 +31,17 @@ SnapshotJob::SnapshotJob(data::Databases& databases, SnapshotStore& store,
   });
   for (SnapshotPart* part : parts) {
     PartScan& scan = parts_.emplace_back(PartScan{.part = part});
-    part->begin_scan([this, &scan](std::string_view bytes) { take(scan, bytes); });
-    // This part is complete now. It precedes all keys, and its last piece is short or empty. So the
-    // start of a file tells its shard, which spares a restore the download of the rest.
-    if (part->name() == ShardRecord::kSnapshotPart) end_piece(scan);
+    if (part->name() == ShardRecord::kSnapshotPart) {
+      // This part is complete at once, and precedes all keys. So the start of a file tells its
+      // shard, which spares a restore the download of the rest.
+      std::string record;
+      part->begin_scan([&record](std::string_view bytes) { record += bytes; });
+      take(scan, record);
+      if (!scan.piece.empty()) end_piece(scan);
+      RdbEncoder(block_).aux(kShardChecksumField, shard_checksum(record));
+    } else {
+      part->begin_scan([this, &scan](std::string_view bytes) { take(scan, bytes); });
+    }
     std::ranges::move(part->library_codes(), std::back_inserter(libraries_));
   }
 }

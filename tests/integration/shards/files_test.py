@@ -228,6 +228,20 @@ class FixedSlots(FilesTestCase):
         self.assertEqual([path for path in downloads if path.startswith(newest[0]["archive"])], [], "the log of another shard")
         self.assertEqual(self.imported(self.files("all")), self.data)
 
+    def test_a_damaged_shard_record_makes_a_restore_use_the_older_snapshot(self):
+        self.start(2)
+        self.cli("backup", "--to", self.archive)
+        self.write({self.deployment.key_of(2, "later").encode(): b"1"})
+        archiver = self.cli("backup", "--to", self.archive)["shards"][1]
+        (path,) = glob.glob(f"{archiver['archive']}/snapshot-{archiver['snapshot_index']}-*")
+        with open(path, "rb") as file:
+            intact = file.read()
+        at = intact.index(b"self 2".hex().encode()) + len("self 2") * 2 - 1
+        with open(path, "wb") as file:
+            file.write(intact[:at] + b"3" + intact[at + 1 :])
+        self.restore("all")
+        self.assertEqual(self.imported(self.files("all")), self.data)
+
     def test_a_backup_restores_all_shards_and_misses_none_silently(self):
         self.start(2)
         archives = [one["archive"] for one in self.cli("backup", "--to", self.archive)["shards"]]

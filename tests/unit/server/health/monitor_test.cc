@@ -181,6 +181,7 @@ TEST_F(MonitorTest, OnlyRespondingMembersCountAsLagging) {
 }
 
 TEST_F(MonitorTest, ALeaderUsesItsOwnViewOfWhoResponds) {
+  for (raft::PeerStatus& peer : host.status_field.peers) peer.match = 1;
   pass(kSecond);
   host.status_field.peers[0].active = false;
   hear(2, {});

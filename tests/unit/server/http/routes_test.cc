@@ -63,6 +63,7 @@ TEST_F(RoutesTest, ALeaderThatTransfersLeadershipTakesNoMoreWrites) {
 }
 
 TEST_F(RoutesTest, TheStatusHasWhatThePageShows) {
+  for (raft::PeerStatus& peer : host.status_field.peers) peer.match = 1;
   for (int i = 0; i < 3; ++i) pass_a_second();
   process.events.add(host.wall_us_field, Severity::kWarning, "slow", "\xff bytes");
   const Json status = Json::parse(get("/api/status").body);
