@@ -59,7 +59,7 @@ Result<raft::Index> find_target(const History& history, const RestoreArguments& 
 struct ArchiveChoice {
   ArchivedShard shard;
   std::vector<RestorablePeriod> periods{};  // only with --until
-  bool covers = false;  // the time of --until
+  bool covers = false;                      // the time of --until
 };
 
 bool has_time(const std::vector<RestorablePeriod>& periods, int64_t unix_us) {
@@ -78,7 +78,8 @@ std::vector<ArchiveChoice> list_choices(const std::vector<History>& all,
       history.release();
       continue;
     }
-    // The survey reads from every snapshot, and an old one that is unreadable would stop the restore.
+    // The survey reads from every snapshot, and an old one that is unreadable would stop the
+    // restore.
     ArchiveChoice choice{*shard};
     if (until_us) choice.periods = survey(history, SurveyDepth::kTimes).periods;
     choice.covers = until_us && has_time(choice.periods, *until_us);
