@@ -98,7 +98,7 @@ Result<> Destination::append(std::string_view records, raft::Index first, raft::
 Result<StoredPart> Destination::store_snapshot(uint64_t bytes) {
   const auto header =
       RAFTKV_TRY((spool_ ? spool_ : archive_)->read_header(writer_->incoming_path()));
-  const StoredPart part{storage::snapshot_name({header.meta.term, header.meta.index}),
+  StoredPart part{storage::snapshot_name({header.meta.term, header.meta.index}),
                         bytes,
                         {header.meta.index, header.meta.time_us}};
   spool_has_new_snapshot_ = true;

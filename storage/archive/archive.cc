@@ -152,7 +152,7 @@ Result<std::string> ArchiveFiles::read(const std::string& path) const {
 
 Result<std::string> ArchiveFiles::fetch_start(const std::string& path) const {
   if (!location_.is_remote() || exists(path)) return path;
-  const std::string copy = path + std::string(kStartSuffix);
+  std::string copy = path + std::string(kStartSuffix);
   if (exists(copy)) return copy;
   const auto start =
       RAFTKV_TRY(location_.read_start(fs::path(path).filename().string(), kSnapshotStartBytes));
