@@ -270,9 +270,6 @@ Result<SnapshotHeader> verify_archived(const ArchivedSnapshot& snapshot,
                                        std::string_view cluster_id) {
   const auto file = RAFTKV_TRY(open_snapshot_file(snapshot.path));
   auto header = verify_snapshot(*file, snapshot.id, cluster_id);
-  if (!header && header.error().code == ErrorCode::kUnsupportedFormat && !is_undamaged(*file)) {
-    header.error().code = ErrorCode::kCorruption;
-  }
   if (!header) return unusable_file_error(snapshot.path, header.error());
   return header;
 }

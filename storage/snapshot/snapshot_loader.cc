@@ -135,8 +135,11 @@ Result<SnapshotHeader> verify_snapshot(const SnapshotFile& file, SnapshotId id,
   auto header = read_snapshot(
       file, id, cluster_id, unused, [](const RdbReader&, const SnapshotHeaderReader&) {},
       [](const RdbReader&, uint64_t) { return Result<>(); });
-  if (!header) return error_with_snapshot_name(id, header.error());
-  return header;
+  if (header) return header;
+  // A damaged field can look like one of a newer release.
+  if (header.error().code == ErrorCode::kUnsupportedFormat && !is_undamaged(file))
+    header.error().code = ErrorCode::kCorruption;
+  return error_with_snapshot_name(id, header.error());
 }
 
 bool is_undamaged(const SnapshotFile& file) {
