@@ -172,7 +172,7 @@ struct Status {
   // may be lost too, so it ignores all messages from now on.
   bool rolled_back = false;
   NodeId transfer_target = 0;
-  // No leader is known, but the target of a leadership transfer has just begun its election.
+  // No leader is known, but the election that replaces the last one has just begun.
   bool awaits_successor = false;
   uint64_t elections_started = 0;
   uint64_t leader_changes = 0;

@@ -99,8 +99,8 @@ Result<StoredPart> Destination::store_snapshot(uint64_t bytes) {
   const auto header =
       RAFTKV_TRY((spool_ ? spool_ : archive_)->read_header(writer_->incoming_path()));
   StoredPart part{storage::snapshot_name({header.meta.term, header.meta.index}),
-                        bytes,
-                        {header.meta.index, header.meta.time_us}};
+                  bytes,
+                  {header.meta.index, header.meta.time_us}};
   spool_has_new_snapshot_ = true;
   const auto added = writer_->add_snapshot();
   const auto stored = added && spool_ ? archive_->upload(added->path) : without_value(added);
