@@ -40,6 +40,7 @@ class SystemPorts final : public BackupPorts {
   explicit SystemPorts(const std::vector<Address>& nodes) : probe_(nodes) {}
 
   Clock::time_point now() const override { return Clock::now(); }
+  // For polls and backoffs. It is a port so that the simulation can advance its clock instead.
   void sleep(Clock::duration pause) override { std::this_thread::sleep_for(pause); }
   std::future<void> start_thread(std::function<void()> work) override {
     return std::async(std::launch::async, std::move(work));

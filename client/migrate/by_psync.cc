@@ -165,6 +165,7 @@ Result<MigrationEvent> PsyncTasks::follow(bool slots_moved) {
     constexpr size_t kListedKeyBytesPerMs = 4096;
     const auto has_backlog = [](Feed& feed) { return feed.link.stream().unread() != 0; };
     if (moved && std::ranges::none_of(feeds_, has_backlog)) {
+      // Limits the rate of batches, and waits for no event.
       std::this_thread::sleep_for(
           std::chrono::milliseconds(progress_.listed_key_bytes() / kListedKeyBytesPerMs));
     }

@@ -41,6 +41,7 @@ class MoverLoop {
   }
 
   void perform(const MoverAction& action) {
+    // The interval of a poll, or the backoff before another attempt: the machine has no clock.
     std::this_thread::sleep_for(action.delay);
     if (!action.progress.empty()) reporter_.progress(action.progress);
     if (!action.warning.empty()) reporter_.warn(action.warning);

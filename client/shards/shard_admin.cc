@@ -70,6 +70,7 @@ Result<> ShardAdmin::wait_until(const std::function<bool(const ShardReport&)>& d
     RAFTKV_TRY(refresh());
     if (done(report_)) return {};
     if (Clock::now() >= deadline) return error(missing);
+    // Polls, because a shard does not announce changes of its state to a client.
     std::this_thread::sleep_for(kShardPollInterval);
   }
 }
