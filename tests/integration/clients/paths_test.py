@@ -149,14 +149,16 @@ class AnyPath:
         self.assertEqual(received, 3 * len(b"$2000000\r\n" + VALUE + b"\r\n") + len(b"+OK\r\n"))
 
     def test_a_client_that_pauses_after_a_half_close_gets_all_replies(self):
-        client = self.connect()
-        client.socket.sendall(encode("GET", "value") * 5)
-        client.socket.shutdown(socket.SHUT_WR)
+        silent, quitting = self.connect(), self.connect()
+        for client, last in ((silent, b""), (quitting, encode("QUIT"))):
+            client.socket.sendall(encode("GET", "value") * 5 + last)
+            client.socket.shutdown(socket.SHUT_WR)
         time.sleep(3)  # longer than a client without pending replies may stay
-        received = 0
-        while data := client.socket.recv(1 << 20):
-            received += len(data)
-        self.assertEqual(received, 5 * len(b"$2000000\r\n" + VALUE + b"\r\n"))
+        for client, last in ((silent, b""), (quitting, b"+OK\r\n")):
+            received = 0
+            while data := client.socket.recv(1 << 20):
+                received += len(data)
+            self.assertEqual(received, 5 * len(b"$2000000\r\n" + VALUE + b"\r\n") + len(last))
 
 
 @unittest.skipIf(ALWAYS_IO_THREADS in os.environ, "all nodes have I/O threads")
