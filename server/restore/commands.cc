@@ -167,7 +167,15 @@ Json list_shards(const std::vector<ArchivedShard>& shards, bool json,
   std::map<uint32_t, std::vector<RestorablePeriod>> periods;  // of the shards with slots
   for (const auto& [number, info] : known.shards) {
     const auto archive = newest.find(number);
-    if (archive == newest.end() && info.left) continue;
+    if (archive == newest.end() && info.left) {
+      // Until its removal the shard may have had keys, without which a restore is refused.
+      const auto removed_us =
+          newest.empty() ? std::nullopt : time_of_removal(*newest.begin()->second, number);
+      if (!removed_us) continue;
+      periods[number] = {{.first = {0, *removed_us}, .last = {0, INT64_MAX}}};
+      if (!json) fmt::print("shard     {} (removed)\narchive   none here\n\n", number);
+      continue;
+    }
     if (!json) fmt::print("shard     {}{}\n", number, info.left ? " (removed)" : "");
     Json one = {{"ok", false}, {"problems", Json::array({"it has no archive here"})}};
     if (archive != newest.end()) {
@@ -258,7 +266,7 @@ int run_list_backup(const std::string& from, uint32_t shard, bool json) {
   const ArchivedShard newest = archives.back();
   Json result;
   const bool has_shards =
-      archives.size() > 1 || newest.number > 1 || newest.topology.live_shards().size() > 1;
+      archives.size() > 1 || newest.number > 1 || newest.topology.shards.size() > 1;
   if (shard == 0 && newest.number != 0 && has_shards) {
     std::erase_if(archives, [&newest](const ArchivedShard& archive) {
       return archive.deployment() != newest.deployment();

@@ -189,6 +189,32 @@ std::optional<ArchivedShard> identify_shard(const History& history, uint32_t num
   return is_wanted() ? std::optional(shard) : std::nullopt;
 }
 
+std::optional<int64_t> time_of_removal(const History& witness, uint32_t number) {
+  const auto has_left = [number](const Topology& topology) {
+    const ShardInfo* shard = topology.find(number);
+    return shard != nullptr && shard->left;
+  };
+  int64_t unix_us = INT64_MAX;
+  for (const storage::ArchivedSnapshot& base : std::views::reverse(witness.bases())) {
+    const auto header = witness.read_header(base);
+    const auto record = witness.read_shard_record(base);
+    if (!header || !record) continue;
+    const int64_t epoch_us = header->unix_epoch * 1000;
+    if (has_left(record->topology)) {
+      unix_us = static_cast<int64_t>(header->meta.time_us) - epoch_us;
+      continue;
+    }
+    walk_topology_changes(witness, base.id.index, UINT64_MAX,
+                          [&](const raft::Entry& entry, StateOperation, const ShardCall& call) {
+                            if (!has_left(call.topology)) return true;
+                            unix_us = static_cast<int64_t>(entry.time_us) - epoch_us;
+                            return false;
+                          });
+    return unix_us;
+  }
+  return std::nullopt;
+}
+
 bool is_superseded(const ArchivedShard& shard, const ArchivedShard& witness) {
   const ShardInfo* own = shard.topology.find(shard.number);
   const ShardInfo* known = witness.topology.find(shard.number);

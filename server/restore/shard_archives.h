@@ -31,6 +31,10 @@ std::optional<ArchivedShard> identify_shard(const History& history, uint32_t num
 // left. Its last state then has no part in the newest state of the deployment.
 bool is_superseded(const ArchivedShard& shard, const ArchivedShard& witness);
 
+// The Unix time from which `witness` knows that shard `number` has left the deployment. Nothing if
+// its oldest snapshot knows that already.
+std::optional<int64_t> time_of_removal(const History& witness, uint32_t number);
+
 // The state of a shard that was replayed.
 struct ReplayedShard {
   const ArchivedShard* archive = nullptr;

@@ -4,6 +4,7 @@ import datetime
 import glob
 import json
 import re
+import shutil
 import subprocess
 import time
 from pathlib import Path
@@ -70,6 +71,20 @@ class Replacements(FilesTestCase):
         earlier, later = re.findall(r"--until '(.*?)'", refused.stderr)
         for name, moment in (("earlier", earlier), ("later", later)):
             self.assertEqual(self.imported(self.restore(name, "--until", moment)), before)
+
+    def test_list_claims_no_time_that_needs_the_deleted_archive_of_a_removed_shard(self):
+        self.start(2)
+        archiver = self.follow()
+        self.wait_archived(1, 2)
+        (folder,) = glob.glob(f"{self.archive}/*{self.shards[2].cluster_id()}")
+        self.deployment.change("remove", 2)
+        self.wait_archived(1)
+        archiver.kill()
+        shutil.rmtree(folder)
+        listed = json.loads(offline("backup", "list", self.archive, "--json").stdout)
+        (common,) = listed["common_periods"]
+        self.assertGreater(common["first"], listed["shards"][0]["periods"][0]["first"]["time"])
+        self.assertEqual(self.imported(self.restore("first", "--until", common["first"])), self.data)
 
     def test_a_shard_that_was_removed_by_force_is_told_how_to_be_added_again(self):
         self.start(1)
