@@ -102,11 +102,13 @@ Result<> ArchiveChecker::report(CheckOutcome& outcome) {
   const std::string time = outcome.chain ? std::to_string(outcome.chain->end.time_us) : "-1";
   std::vector<std::string> done = {"DONE", where, time, as_recorded_problem(outcome.problem)};
   if (outcome.window) {
-    const auto [oldest_us, continuous_us, gaps] = *outcome.window;
+    const auto& [oldest_us, continuous_us, periods] = *outcome.window;
     const auto keep_s = static_cast<uint64_t>(plan_.keep.value_or(0s).count());
-    for (const uint64_t number : {oldest_us, continuous_us, gaps, keep_s})
+    for (const uint64_t number : {oldest_us, continuous_us, keep_s})
       done.push_back(std::to_string(number));
     done.push_back(archive_->location().name());
+    for (const auto [first, last] : periods)
+      done.insert(done.end(), {std::to_string(first), std::to_string(last)});
   }
   const auto reply = RAFTKV_TRY(ports_.call(leader.address, std::move(done)));
   outcome.failed_us = static_cast<uint64_t>(reply.integer);

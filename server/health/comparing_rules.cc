@@ -87,14 +87,13 @@ Finding describe_failing_backup(const BackupStatus& backup) {
                    kReadOutput);
   }
   return {Severity::kWarning, Rule::kBackup, 0,
-          fmt::format("The backup at {} has lost files within its retention period: some moments "
-                      "up to {} ago can no longer be restored.",
+          fmt::format("The backup at {} has lost files within its retention period. The newest "
+                      "moment that can no longer be restored is at least {} old.",
                       backup.location, duration_text(*backup.lost_age_s * 1'000'000)),
           fmt::format("raftkv-cli backup list {0} shows what remains. Check for an expiry rule or "
-                      "a cleanup job that deletes files there, "
-                      "and put the files back if you can. To accept the loss, run raftkv-cli "
-                      "backup end --to {0}; the next "
-                      "backup registers the location again.",
+                      "a cleanup job that deletes files there, and put the files back if you can. "
+                      "To accept the loss, run raftkv-cli backup end --to {0}; the next backup "
+                      "registers the location again.",
                       backup.location)};
 }
 

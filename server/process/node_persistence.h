@@ -49,7 +49,8 @@ class NodePersistence final : public Persistence {
   }
   void request_digest() override { replica_->digests().request(); }
   BackupsStatus backups() const override {
-    return replica_->state().backups().status(replica_->consensus().log_now_us());
+    return replica_->state().backups().status(replica_->consensus().log_now_us(),
+                                              replica_->dataset().snapshots().cluster_id());
   }
 
  private:

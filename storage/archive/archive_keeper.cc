@@ -152,32 +152,37 @@ Result<> ArchiveKeeper::check_older_files(raft::Index base) {
   return {};
 }
 
-// The snapshots with which the periods without a gap begin.
-std::vector<const ArchivedSnapshot*> ArchiveKeeper::period_starts() {
-  std::vector<const ArchivedSnapshot*> starts;
-  raft::Index reached = 0;
+// Each period starts at a snapshot.
+std::vector<IndexRange> ArchiveKeeper::find_periods() {
+  std::vector<IndexRange> periods;
   auto segment = archive_.segments.begin();
   for (const ArchivedSnapshot& snapshot : archive_.snapshots) {
     if (const KnownFile& file = known(snapshot.path); file.read_at && file.end.index == 0) continue;
-    if (starts.empty() || snapshot.id.index > reached + 1) starts.push_back(&snapshot);
-    reached = std::max(reached, snapshot.id.index);
+    const raft::Index index = snapshot.id.index;
+    if (periods.empty() || index > periods.back().last + 1) periods.push_back({index, index});
+    raft::Index& reached = periods.back().last;
+    reached = std::max(reached, index);
     for (; segment != archive_.segments.end() && segment->first <= reached + 1; ++segment) {
       const KnownFile& file = known(segment->path);
       reached = std::max(reached, file.read_at || segment->open ? file.end.index : segment->last);
     }
   }
-  return starts;
+  return periods;
 }
 
 std::optional<RestoreWindow> ArchiveKeeper::find_window() {
   update_archive();
-  for (auto starts = period_starts(); !starts.empty(); starts = period_starts()) {
-    const auto oldest_us = time_of(*starts.front());
-    const auto continuous_us = time_of(*starts.back());
+  const auto start_of = [this](const IndexRange& period) -> const ArchivedSnapshot& {
+    return *std::ranges::find(archive_.snapshots, period.first,
+                              [](const ArchivedSnapshot& one) { return one.id.index; });
+  };
+  for (auto periods = find_periods(); !periods.empty(); periods = find_periods()) {
+    const auto oldest_us = time_of(start_of(periods.front()));
+    const auto continuous_us = time_of(start_of(periods.back()));
     if (oldest_us && continuous_us)
-      return RestoreWindow{*oldest_us, *continuous_us, starts.size() - 1};
+      return RestoreWindow{*oldest_us, *continuous_us, std::move(periods)};
     // The whole file either shows its time, or begins no period any more.
-    if (!read(oldest_us ? *starts.back() : *starts.front())) break;
+    if (!read(start_of(oldest_us ? periods.back() : periods.front()))) break;
   }
   return std::nullopt;
 }

@@ -26,11 +26,17 @@ struct LogPosition {
   uint64_t time_us = 0;  // on the log's clock
 };
 
-// How far back an archive reaches. Times are on the log's clock.
+// The states after each of these entries.
+struct IndexRange {
+  raft::Index first = 0;
+  raft::Index last = 0;
+};
+
+// The states that an archive can restore. Times are on the log's clock.
 struct RestoreWindow {
-  uint64_t oldest_us = 0;      // the oldest moment that can be restored
-  uint64_t continuous_us = 0;  // every moment from this one on can be restored
-  uint64_t gaps = 0;           // between the two
+  uint64_t oldest_us = 0;           // the start of the first period
+  uint64_t continuous_us = 0;       // the start of the last period
+  std::vector<IndexRange> periods;  // ascending, with a gap between any two; never empty
 };
 
 // The newest intact snapshot, and the intact entries that follow it without a gap.
@@ -98,7 +104,7 @@ class ArchiveKeeper {
   Result<> check_marker();
   Result<> find_base(Chain& chain);
   Result<> check_older_files(raft::Index base);
-  std::vector<const ArchivedSnapshot*> period_starts();
+  std::vector<IndexRange> find_periods();
   std::optional<uint64_t> time_of(const ArchivedSnapshot& snapshot);
   Result<> read(const ArchivedSnapshot& snapshot);
   Result<> read(std::span<const Segment* const> segments);

@@ -1,6 +1,7 @@
 #include "server/command/cluster/backup_command.h"
 
 #include <algorithm>
+#include <ranges>
 #include <utility>
 
 #include "server/command/args/args.h"
@@ -49,18 +50,29 @@ std::string validate_backup_record(Args args) {
   return "";
 }
 
+std::string validate_backup_window(Args window) {
+  constexpr size_t kArchiveAt = 3;
+  if (window.size() < kArchiveAt + 3 || window.size() % 2 != 0)
+    return wrong_number_of_arguments("raft.backup|done");
+  if (window[kArchiveAt].size() > kBackupTextBytesMax) return kSyntaxError;
+  const auto number = [](std::string_view word) { return parse_integer(word).value_or(-1); };
+  if (std::ranges::min(window.first(kArchiveAt) | std::views::transform(number)) < 0)
+    return kNotAnInteger;
+  int64_t previous = 0;
+  for (size_t i = kArchiveAt + 1; i < window.size(); i += 2) {
+    const int64_t first = number(window[i]);
+    const int64_t last = number(window[i + 1]);
+    if (first <= std::exchange(previous, last) || last < first)
+      return "ERR the periods must be ascending ranges of log indexes";
+  }
+  return "";
+}
+
 std::string validate_backup_done(Args args) {
   constexpr size_t kWindowAt = 5;
-  const Args window = args.subspan(kWindowAt);
-  if (!window.empty() && window.size() != 5) return wrong_number_of_arguments("raft.backup|done");
-  if (!window.empty()) {
-    const auto is_invalid = [](std::string_view word) {
-      return parse_integer(word).value_or(-1) < 0;
-    };
-    if (std::ranges::any_of(window.first(4), is_invalid)) return kNotAnInteger;
-    if (window.back().size() > kBackupTextBytesMax) return kSyntaxError;
-  }
-  return validate_backup_record<1, -1>(args.first(kWindowAt));
+  const std::string error = validate_backup_record<1, -1>(args.first(kWindowAt));
+  return error.empty() && args.size() > kWindowAt ? validate_backup_window(args.subspan(kWindowAt))
+                                                  : error;
 }
 
 constexpr CommandFlags kBackupRecordFlags =
@@ -70,11 +82,16 @@ constexpr ArgDoc kBackupLogArguments[] = {{.name = "index", .type = "integer"},
                                           {.name = "bytes", .type = "integer"}};
 constexpr ArgDoc kBackupExpectArguments[] = {{.name = "location", .type = "string"},
                                              {.name = "max-age-seconds", .type = "integer"}};
+constexpr ArgDoc kBackupPeriodArguments[] = {{.name = "first-index", .type = "integer"},
+                                             {.name = "last-index", .type = "integer"}};
 constexpr ArgDoc kBackupWindowArguments[] = {{.name = "oldest-us", .type = "integer"},
                                              {.name = "continuous-us", .type = "integer"},
-                                             {.name = "gaps", .type = "integer"},
                                              {.name = "keep-seconds", .type = "integer"},
-                                             {.name = "archive", .type = "string"}};
+                                             {.name = "archive", .type = "string"},
+                                             {.name = "period",
+                                              .type = "block",
+                                              .flags = ArgDoc::kMultiple,
+                                              .children = kBackupPeriodArguments}};
 constexpr ArgDoc kBackupDoneArguments[] = {{.name = "location", .type = "string"},
                                            {.name = "time-us", .type = "integer"},
                                            {.name = "problem", .type = "string"},

@@ -4,6 +4,7 @@
 #include <xxhash.h>
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "base/wire.h"
@@ -57,39 +58,69 @@ BackupRecords::Record& BackupRecords::record_of(const std::string& location) {
   return records_[location];
 }
 
-// The cluster compares each report with the one before, so it also notices a loss that happens
-// while no archiver runs.
+// Without --keep nothing is ever removed. But a backup without any limit may be a temporary copy.
+bool BackupRecords::Record::retains(const Period& period, uint64_t now_us) const {
+  if (keep_s == 0) return max_age_s != 0;
+  return (now_us - std::min(period.until_us, now_us)) / kUsPerSecond < keep_s;
+}
+
 void BackupRecords::add_report(Record& record, Args args, uint64_t now_us) {
-  const auto time_at = [&](size_t i) { return std::min(backup_number(args[i]), now_us); };
-  // A cluster that was recovered from a lost quorum begins a new archive beside the old one.
-  if (args.size() > 5 && std::exchange(record.archive, args[9]) != args[9])
-    record.oldest_us = record.lost_us = 0;
-  const Record before = record;
+  if (args[4].empty() || record.problem.empty()) record.problem_us = args[4].empty() ? 0 : now_us;
   record.problem = args[4];
-  if (record.problem.empty() || before.problem.empty())
-    record.problem_us = record.problem.empty() ? 0 : now_us;
-  if (parse_integer(args[3]) >= 0) record.restorable_us = time_at(3);
-  uint64_t lost_us = record.restorable_us < before.restorable_us ? before.restorable_us : 0;
-  if (args.size() > 5) {
-    record.oldest_us = time_at(5);
-    record.continuous_us = time_at(6);
-    record.gaps = backup_number(args[7]);
-    // A backup by hand does not end the retention period of the scheduled one.
-    if (const uint64_t keep_s = backup_number(args[8])) record.keep_s = keep_s;
-    if (before.oldest_us != 0 && record.oldest_us > before.oldest_us)
-      lost_us = std::max(lost_us, record.oldest_us);
-    // A gap after the previous end is the time for which no archiver ran. It was never restorable.
-    const bool has_new_gap =
-        record.gaps > before.gaps || record.continuous_us > before.continuous_us;
-    if (before.oldest_us != 0 && has_new_gap && record.continuous_us <= before.restorable_us)
-      lost_us = std::max(lost_us, record.continuous_us);
+  if (parse_integer(args[3]) >= 0) record.restorable_us = std::min(backup_number(args[3]), now_us);
+  if (args.size() > 5) add_window(record, args.subspan(5), now_us);
+}
+
+// The cluster compares each window with the earlier ones, so it also notices a loss that happens
+// while no archiver runs. The time for which none ran is a gap, but no loss.
+void BackupRecords::add_window(Record& record, Args window, uint64_t now_us) {
+  record.oldest_us = std::min(backup_number(window[0]), now_us);
+  record.continuous_us = std::min(backup_number(window[1]), now_us);
+  // A backup by hand does not end the retention period of the scheduled one.
+  if (const uint64_t keep_s = backup_number(window[2])) record.keep_s = keep_s;
+  Periods known;
+  // A cluster that was recovered from a lost quorum begins a new archive beside the old one.
+  if (const std::string archive = std::exchange(record.archive, window[3]); archive == window[3]) {
+    std::ranges::merge(record.restorable, record.lost, std::back_inserter(known), {},
+                       &Period::first, &Period::first);
+  } else if (!archive.empty()) {
+    record.verified_us = 0;
   }
-  if (lost_us != 0 && (now_us - lost_us) / kUsPerSecond < record.keep_s)
-    record.lost_us = std::max(record.lost_us, lost_us);
-  // The files are back, or the archiver has copied the entries again.
-  if (args.size() > 5 && record.continuous_us < record.lost_us &&
-      record.lost_us <= record.restorable_us)
-    record.lost_us = 0;
+
+  Periods present;
+  for (size_t i = 4; i < window.size(); i += 2)
+    present.push_back({backup_number(window[i]), backup_number(window[i + 1])});
+  // An archiver knows only some times without downloading older files.
+  const auto until = [&](uint64_t index) {
+    if (index <= present.front().first) return record.oldest_us;
+    const uint64_t bound_us =
+        index <= present.back().first ? record.continuous_us : uint64_t{UINT64_MAX};
+    const auto holder = std::ranges::lower_bound(known, index, {}, &Period::last);
+    const uint64_t newest_us = index <= present.back().last ? record.restorable_us : now_us;
+    return std::min({bound_us, holder == known.end() ? now_us : holder->until_us, newest_us});
+  };
+  for (Period& period : present) period.until_us = until(period.last);
+
+  record.lost.clear();
+  for (const Period& period : known) {
+    const auto add_loss = [&](uint64_t first, uint64_t last) {
+      const Period loss{first, last, std::min(period.until_us, until(last))};
+      if (first <= last && record.retains(loss, now_us)) record.lost.push_back(loss);
+    };
+    uint64_t next = period.first;
+    for (auto kept = std::ranges::lower_bound(present, next, {}, &Period::last);
+         kept != present.end() && kept->first <= period.last; ++kept) {
+      add_loss(next, kept->first - 1);
+      next = kept->last + 1;
+    }
+    add_loss(next, period.last);
+  }
+  record.gaps = present.size() - 1;
+  record.restorable = std::move(present);
+  for (Periods* periods : {&record.restorable, &record.lost}) {
+    if (periods->size() > kPeriodsMax)
+      periods->erase(periods->begin(), periods->end() - kPeriodsMax);
+  }
 }
 
 void BackupRecords::add_verification(Record& record, Args args, uint64_t now_us) {
@@ -114,26 +145,29 @@ void BackupRecords::add_verification(Record& record, Args args, uint64_t now_us)
   }
 }
 
-BackupsStatus BackupRecords::status(uint64_t now_us) const {
+BackupsStatus BackupRecords::status(uint64_t now_us, std::string_view cluster_id) const {
   const auto age_s = [now_us](uint64_t time_us) -> std::optional<uint64_t> {
     if (time_us == 0) return std::nullopt;
     return (now_us - std::min(time_us, now_us)) / kUsPerSecond;
   };
   BackupsStatus status{.first_unix_s = first_unix_s_};
   for (const auto& [location, record] : records_) {
-    const auto lost_age_s = age_s(record.lost_us);
-    const bool restores = record.restorable_us != 0;
-    status.all.push_back({.location = location,
-                          .max_age_s = record.max_age_s,
-                          .age_s = age_s(record.restorable_us),
-                          .verified_age_s = age_s(record.verified_us),
-                          .problem = record.problem,
-                          .failure = record.failure,
-                          .problem_age_s = age_s(record.problem_us).value_or(0),
-                          .window_s = restores ? age_s(record.oldest_us) : std::nullopt,
-                          .continuous_s = restores ? age_s(record.continuous_us) : std::nullopt,
-                          .gaps = record.gaps,
-                          .lost_age_s = lost_age_s < record.keep_s ? lost_age_s : std::nullopt});
+    BackupStatus& backup = status.all.emplace_back(
+        BackupStatus{.location = location,
+                     .max_age_s = record.max_age_s,
+                     .problem = record.problem,
+                     .failure = record.failure,
+                     .problem_age_s = age_s(record.problem_us).value_or(0)});
+    if (!record.archive.empty() && !record.archive.ends_with(cluster_id)) continue;
+    backup.age_s = age_s(record.restorable_us);
+    backup.verified_age_s = age_s(record.verified_us);
+    backup.gaps = record.gaps;
+    if (backup.age_s) {
+      backup.window_s = age_s(record.oldest_us);
+      backup.continuous_s = age_s(record.continuous_us);
+    }
+    if (!record.lost.empty() && record.retains(record.lost.back(), now_us))
+      backup.lost_age_s = age_s(record.lost.back().until_us);
   }
   return status;
 }
@@ -148,6 +182,13 @@ std::string BackupRecords::encode() const {
       bytes += *text;
     }
     for (const auto number : kNumbers) put_varint(bytes, record.*number);
+    for (const Periods* periods : {&record.restorable, &record.lost}) {
+      put_varint(bytes, periods->size());
+      for (const Period& period : *periods) {
+        for (const uint64_t number : {period.first, period.last, period.until_us})
+          put_varint(bytes, number);
+      }
+    }
   }
   return bytes;
 }
@@ -163,6 +204,15 @@ std::optional<BackupRecords> BackupRecords::decode(std::string_view bytes) {
       *text = reader.take(reader.varint("a length"), "a text");
     }
     for (const auto number : kNumbers) record.*number = reader.varint("a number");
+    for (Periods* periods : {&record.restorable, &record.lost}) {
+      const uint64_t count = reader.varint("the number of periods");
+      if (count > kPeriodsMax) return std::nullopt;
+      periods->resize(count);
+      for (Period& period : *periods) {
+        for (uint64_t* number : {&period.first, &period.last, &period.until_us})
+          *number = reader.varint("a period");
+      }
+    }
     decoded.records_[location] = std::move(record);
   }
   if (reader.failed() || decoded.records_.size() > kLocationsMax) return std::nullopt;

@@ -7,6 +7,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "server/command/core/command.h"
 #include "server/stats/backup_status.h"
@@ -29,10 +30,23 @@ class BackupRecords final : public storage::SnapshotPart {
 
   // Executes a subcommand whose arguments are valid. All times are those of the log's clock.
   void run(StateOperation operation, DataContext& context, uint64_t now_us);
-  BackupsStatus status(uint64_t now_us) const;
+  // An archive of another cluster than `cluster_id`, as after --force_new_cluster, restores
+  // nothing.
+  BackupsStatus status(uint64_t now_us, std::string_view cluster_id) const;
   data::Keyspace::Digest digest() const;
 
  private:
+  // Of the restorable and of the lost periods of a location, only the newest are remembered.
+  static constexpr size_t kPeriodsMax = 1000;
+
+  // The states after each of these log entries.
+  struct Period {
+    uint64_t first = 0;
+    uint64_t last = 0;
+    uint64_t until_us = 0;  // none of the states is newer
+  };
+  using Periods = std::vector<Period>;  // ascending
+
   // A time of 0 means never.
   struct Record {
     uint64_t max_age_s = 0;
@@ -46,20 +60,24 @@ class BackupRecords final : public storage::SnapshotPart {
     uint64_t oldest_us = 0;
     uint64_t continuous_us = 0;
     uint64_t gaps = 0;
-    uint64_t lost_us = 0;  // the newest moment that was restorable and is not any more
-    std::string archive;   // the name of the one that has this window
+    Periods restorable;
+    Periods lost;         // were restorable, no longer are, and lie within the retention period
+    std::string archive;  // the name of the one that has this window
     std::string problem;
     std::string failure;
+
+    bool retains(const Period& period, uint64_t now_us) const;
   };
 
   // In the order of the encoding.
   static constexpr uint64_t Record::* kNumbers[] = {
       &Record::max_age_s,     &Record::restorable_us, &Record::reported_us, &Record::verified_us,
       &Record::failed_us,     &Record::problem_us,    &Record::keep_s,      &Record::oldest_us,
-      &Record::continuous_us, &Record::gaps,          &Record::lost_us};
+      &Record::continuous_us, &Record::gaps};
 
   Record& record_of(const std::string& location);
   static void add_report(Record& record, Args args, uint64_t now_us);
+  static void add_window(Record& record, Args window, uint64_t now_us);
   static void add_verification(Record& record, Args args, uint64_t now_us);
   std::string encode() const;
 

@@ -109,11 +109,14 @@ void BackupWorld::judge_list(const server::Survey& found, Time began, const Rest
 void BackupWorld::judge_report(uint64_t process, const std::vector<std::string>& arguments) {
   const auto index_in = [&](size_t i) { return cluster.index_at(std::stoull(arguments[i])); };
   report = {.end = index_in(2), .problem = arguments[3]};
-  if (arguments.size() > 4) report.window = {index_in(4), index_in(5), std::stoull(arguments[6])};
+  if (arguments.size() > 4) report.window = {index_in(4), index_in(5)};
+  constexpr size_t kPeriodsAt = 8;
+  for (size_t i = kPeriodsAt + 2; i < arguments.size(); i += 2)
+    report.window->gaps.emplace_back(std::stoull(arguments[i - 1]), std::stoull(arguments[i]));
   const IndexWindow window = report.window.value_or(IndexWindow());
   const std::string claim =
       fmt::format("{} reports up to {}, oldest {}, continuous from {}, {} gaps '{}'", process,
-                  report.end, window.oldest, window.continuous, window.gaps, report.problem);
+                  report.end, window.oldest, window.continuous, window.gaps.size(), report.problem);
   trace(claim);
   if (report.end == 0) {
     if (report.problem.empty()) fail("no problem is named, but " + claim);
@@ -123,12 +126,16 @@ void BackupWorld::judge_report(uint64_t process, const std::vector<std::string>&
     fail("the newest state does not restore, but " + claim);
   if (!report.window) return;
   // The cluster compares a window only with earlier ones of the same archive.
-  if (arguments.back() != storage::archive_folder_name(1, kClusterId))
+  if (arguments[kPeriodsAt - 1] != storage::archive_folder_name(1, kClusterId))
     fail("the archive is not named, but " + claim);
   // The window assumes that older files are intact.
   const Restorable named = restorable_for(process, Judged::kByName);
   if (!named.has(window.oldest) || !named.has(window.continuous, report.end))
     fail("files of the window are missing, but " + claim);
+  for (size_t i = kPeriodsAt; i < arguments.size(); i += 2) {
+    if (!named.has(std::stoull(arguments[i]), std::stoull(arguments[i + 1])))
+      fail(fmt::format("files of the period from {} are missing, but {}", arguments[i], claim));
+  }
 }
 
 void BackupWorld::judge_removal(uint64_t process, const Restorable& before) {

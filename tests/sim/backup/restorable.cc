@@ -98,14 +98,13 @@ raft::Index Restorable::newest() const {
 
 IndexWindow Restorable::window() const {
   IndexWindow window;
+  raft::Index previous = 0;
   for (raft::Index i = 1; i < states_.size(); ++i) {
-    if (!states_[i] || states_[i - 1]) continue;
-    if (window.oldest == 0) {
-      window.oldest = i;
-    } else {
-      ++window.gaps;
-    }
-    window.continuous = i;
+    if (!states_[i]) continue;
+    if (previous == 0) window.oldest = window.continuous = i;
+    if (previous != 0 && previous + 1 != i)
+      window.gaps.emplace_back(previous, window.continuous = i);
+    previous = i;
   }
   return window;
 }

@@ -27,7 +27,8 @@ using FileViews = std::vector<std::pair<std::string_view, std::string_view>>;
 struct IndexWindow {
   raft::Index oldest = 0;
   raft::Index continuous = 0;
-  uint64_t gaps = 0;
+  // The last state before each gap, and the first after it.
+  std::vector<std::pair<raft::Index, raft::Index>> gaps{};
 
   friend bool operator==(const IndexWindow&, const IndexWindow&) = default;
 };
