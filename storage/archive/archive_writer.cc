@@ -25,7 +25,9 @@ Result<> make_private_directories(const fs::path& path) {
   if (::mkdir(path.c_str(), S_IRWXU) != 0 && errno != EEXIST) {
     return file_operation_error("create", path);
   }
-  return sync_directory(path / "..");
+  const Result<> synced = sync_directory(path / "..");
+  if (!synced) ::rmdir(path.c_str());  // or the next attempt would take it for durable
+  return synced;
 }
 
 Result<Descriptor> lock_archive(const std::string& path) {
@@ -45,6 +47,24 @@ void remove_incoming(const std::string& directory, const std::string& prefix) {
   }
 }
 
+// Makes all that can be read from a file durable. A sync alone would not: if an earlier one has
+// failed, the kernel has marked the pages as clean without storing them.
+Result<> rewrite_and_sync(const std::string& path) {
+  const Descriptor file(::open(path.c_str(), O_RDWR | O_CLOEXEC));
+  if (!file.valid()) return file_operation_error("open", path);
+  std::string part(size_t{1} << 20, '\0');
+  for (off_t offset = 0;;) {
+    ssize_t count = ::pread(file.get(), part.data(), part.size(), offset);
+    if (count == 0) break;
+    if (count > 0) count = ::pwrite(file.get(), part.data(), static_cast<size_t>(count), offset);
+    if (count < 0 && errno == EINTR) continue;
+    if (count < 0) return file_operation_error("write", path);
+    offset += count;
+  }
+  if (::fdatasync(file.get()) != 0) return file_operation_error("sync", path);
+  return {};
+}
+
 }  // namespace
 
 Result<ArchiveWriter> ArchiveWriter::open(const std::string& path, const std::string& cluster_id) {
@@ -61,12 +81,14 @@ Result<ArchiveWriter> ArchiveWriter::open(const std::string& path, const std::st
 // Closes the segments that an earlier writer left open. A torn record at the end stays in the file:
 // the final file name says which entry is the last.
 Result<> ArchiveWriter::close_abandoned_segments() const {
+  const auto files = RAFTKV_TRY(Location::directory(path_).list());
+  for (const StoredFile& file : files) {
+    const auto segment = parse_segment_name(path_, file.name);
+    if (segment && segment->open) RAFTKV_TRY(rewrite_and_sync(segment->path));
+  }
   const auto archive = RAFTKV_TRY(list_archive(path_));
   for (const Segment& segment : archive.segments) {
     if (!segment.open) continue;
-    const Descriptor file(::open(segment.path.c_str(), O_RDWR | O_CLOEXEC));
-    if (!file.valid() || ::fdatasync(file.get()) != 0)
-      return file_operation_error("sync", segment.path);
     if (segment.last >= segment.first) {
       RAFTKV_TRY(rename_to_closed(segment));
     } else if (!segment.damage.empty()) {
