@@ -15,6 +15,7 @@
 
 #include "server/command/core/command.h"
 #include "server/command/core/version.h"
+#include "server/net/fd_limit.h"
 #include "server/peer/hello.h"
 #include "server/process/log_output.h"
 #include "server/process/server.h"
@@ -151,6 +152,7 @@ int main(int argc, char** argv) {
   }
   // Logs and snapshots have all values, and the hashes of all passwords.
   umask(S_IRWXG | S_IRWXO);
+  raftkv::server::lift_soft_fd_limit();
   FLAGS_logtostderr = true;
   auto given = raftkv::server::GivenSettings::read(arguments);
   if (!given) return fail(given.error().text, EX_CONFIG);

@@ -9,6 +9,13 @@
 
 namespace raftkv::server {
 
+void lift_soft_fd_limit() {
+  rlimit limit{};
+  if (getrlimit(RLIMIT_NOFILE, &limit) != 0) return;
+  limit.rlim_cur = limit.rlim_max;
+  setrlimit(RLIMIT_NOFILE, &limit);  // raise_fd_limit() warns if the limit stays too low
+}
+
 size_t raise_fd_limit(size_t clients) {
   const rlim_t wanted = clients + kReservedDescriptors;
   rlimit limit{};

@@ -6,14 +6,12 @@
 #include <rocksdb/db.h>
 #include <rocksdb/env.h>
 #include <rocksdb/rate_limiter.h>
-#include <rocksdb/transaction_log.h>
 #include <rocksdb/write_batch.h>
 #include <sys/stat.h>
 
 #include <algorithm>
 #include <array>
 #include <atomic>
-#include <cerrno>
 #include <chrono>
 #include <filesystem>
 #include <mutex>
@@ -26,6 +24,7 @@
 #include "base/check.h"
 #include "storage/log/log_state.h"
 #include "storage/log/record.h"
+#include "storage/log/rocksdb/appended_files.h"
 #include "storage/log/rocksdb/damaged_database.h"
 #include "storage/log/rocksdb/disk_space_guard.h"
 #include "storage/log/rocksdb/flush_rate.h"
@@ -55,14 +54,6 @@ constexpr char kRestartNodeAdvice[] =
 // nodes lose their files at once, the leader then has no write in flight, and goes on serving
 // reads.
 constexpr std::chrono::seconds kDrainAfterLoss{2};
-
-// The device and the inode. Nothing if the file does not exist; zeros after any other error.
-using FileId = std::pair<dev_t, ino_t>;
-std::optional<FileId> file_id(const std::string& path) {
-  struct stat metadata = {};
-  if (::stat(path.c_str(), &metadata) == 0) return FileId(metadata.st_dev, metadata.st_ino);
-  return errno == ENOENT || errno == ENOTDIR ? std::nullopt : std::optional(FileId());
-}
 
 rocksdb::Slice slice(const EntryKey& key) {
   return {key.data(), key.size()};
@@ -128,7 +119,8 @@ class RocksLogStore::Impl {
   };
 
   // Opening and closing.
-  Result<> make_wal_preallocator();
+  Result<> make_env();
+  void drop_env();
   rocksdb::Status open_database(RocksDatabase::Mode mode);
   bool only_the_log_is_damaged() const;
   void close();
@@ -157,7 +149,8 @@ class RocksLogStore::Impl {
   LogSweeper sweeper_;
   const std::shared_ptr<LogListener> listener_;
   std::shared_ptr<WalPreallocator> wal_preallocator_;
-  std::unique_ptr<rocksdb::Env> env_;  // uses wal_preallocator_
+  std::shared_ptr<AppendedFiles> appended_files_;  // uses wal_preallocator_
+  std::unique_ptr<rocksdb::Env> env_;              // uses appended_files_
 
   // Held while the database is closed and opened again. Threads other than the writing one share it
   // while they use the database.
@@ -171,7 +164,7 @@ class RocksLogStore::Impl {
   std::optional<LogMetadata>
       recovered_metadata_;  // the result of recover(), until something is written
   bool recovered_ = false;
-  std::optional<FileId> directory_id_;  // of path_, at recover()
+  FileId directory_id_;  // of path_, at recover()
   std::atomic<Time> writable_until_ = kForever;
 
   // For the writing thread only.
@@ -230,7 +223,7 @@ Result<> RocksLogStore::Impl::open() {
     if (!audit) return fail(audit.error(), kReplaceNodeAdvice);
     audit_ = *audit;
   }
-  if (auto made = make_wal_preallocator(); !made) return fail(made.error());
+  if (auto made = make_env(); !made) return fail(made.error());
   const rocksdb::Status status = open_database(RocksDatabase::Mode::kReadWrite);
   if (status.ok()) return {};
   const Error error = status_error(status).error();
@@ -240,12 +233,11 @@ Result<> RocksLogStore::Impl::open() {
       fmt::format("the log's table files in {} can't be opened: {}", path_, status.ToString());
   // Stops the WAL preallocator, so that no file is created or deleted while recover() assesses the
   // damage.
-  wal_preallocator_.reset();
-  env_.reset();
+  drop_env();
   return {};
 }
 
-Result<> RocksLogStore::Impl::make_wal_preallocator() {
+Result<> RocksLogStore::Impl::make_env() {
   const size_t file_bytes = options_.memtable_bytes + options_.memtable_bytes / 4;
   wal_preallocator_ =
       std::make_shared<WalPreallocator>(std::make_shared<SlowUnlink>(base_env_->GetFileSystem()),
@@ -253,8 +245,15 @@ Result<> RocksLogStore::Impl::make_wal_preallocator() {
   const rocksdb::Status made = base_env_->CreateDirIfMissing(path_);
   if (!made.ok()) return status_error(made);
   wal_preallocator_->start();
-  env_ = rocksdb::NewCompositeEnv(wal_preallocator_);
+  appended_files_ = std::make_shared<AppendedFiles>(wal_preallocator_);
+  env_ = rocksdb::NewCompositeEnv(appended_files_);
   return {};
+}
+
+void RocksLogStore::Impl::drop_env() {
+  env_.reset();
+  appended_files_.reset();
+  wal_preallocator_.reset();
 }
 
 rocksdb::Status RocksLogStore::Impl::open_database(RocksDatabase::Mode mode) {
@@ -342,7 +341,7 @@ void RocksLogStore::Impl::sweep() {
 // Returns a file that a restart would need and not find; empty if there is none.
 std::string RocksLogStore::Impl::find_missing_file() const {
   // Another file system may have been mounted here, with files of the same names.
-  if (const auto id = file_id(path_); id != directory_id_ && id != FileId()) return path_;
+  if (is_deleted_or_replaced(path_, directory_id_)) return path_;
   const std::string& identity = options_.identity_file;
   if (!identity.empty() && !file_id(identity)) return identity;
   const std::shared_lock lock(database_mutex_);
@@ -355,8 +354,7 @@ std::string RocksLogStore::Impl::find_missing_file() const {
   for (const std::string& name : names) {
     if (!name.starts_with("/OPTIONS") && !file_id(path_ + name)) return path_ + name;
   }
-  std::unique_ptr<rocksdb::LogFile> wal;
-  return database_->db().GetCurrentWalFile(&wal).IsPathNotFound() ? path_ + "/*.log" : "";
+  return appended_files_->find_lost();
 }
 
 void RocksLogStore::Impl::check_files() {
@@ -407,7 +405,7 @@ Result<raft::RecoveredState> RocksLogStore::Impl::recover() {
   last_index_ = extent.last_index;
   may_delete_damaged_log_ = extent.repair_until == 0;
   recovered_ = true;
-  directory_id_ = file_id(path_);
+  directory_id_ = file_id(path_).value_or(FileId());
   bytes_on_disk_ = measure_files();
   sweeper_.start();
   sweeper_.request();
@@ -451,12 +449,11 @@ Result<> RocksLogStore::Impl::discard_log(Discard what) {
   sweeper_.stop();
   database_.reset();
   unreadable_.clear();
-  wal_preallocator_.reset();
-  env_.reset();
+  drop_env();
   // An earlier repair was complete, so the old log that it kept aside is not needed any more.
   if (lost.repair_until == 0) remove_kept(path_, base_env_).PermitUncheckedError();
   RAFTKV_TRY(replace_database(path_, metadata, options_.memtable_bytes, base_env_));
-  RAFTKV_TRY(make_wal_preallocator());
+  RAFTKV_TRY(make_env());
   audit_ = {.flushed = std::nullopt, .last = metadata.position};
   const rocksdb::Status status = open_database(RocksDatabase::Mode::kReadWrite);
   if (status.ok()) return {};

@@ -99,7 +99,9 @@ rocksdb::DBOptions log_db_options(rocksdb::Env* env) {
   options.allow_mmap_reads = false;
   options.allow_mmap_writes = false;
 
-  options.max_open_files = 256;
+  // Every table file stays open, so that the log can still be read after its files were deleted. A
+  // failed read would end the process, whose memory may have the only copy of the data.
+  options.max_open_files = -1;
   options.skip_stats_update_on_db_open = true;
   options.stats_dump_period_sec = 0;
   options.stats_persist_period_sec = 0;
