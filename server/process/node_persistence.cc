@@ -17,6 +17,7 @@
 #include "server/command/info/info.h"
 #include "server/net/on_pool.h"
 #include "server/process/loop/system_clocks.h"
+#include "storage/archive/archive.h"
 
 namespace raftkv::server {
 namespace {
@@ -58,11 +59,23 @@ std::string describe_disk_contents(const std::string& directory, uint64_t used_b
   return fmt::format("{}", fmt::join(parts, ", "));
 }
 
+// True if `directory` has a snapshot from which a restart could replay a log that begins at
+// `first_index`. Files after `newest` do not count, because the log does not record them yet.
+bool has_older_start_point(const std::string& directory, raft::Index first_index,
+                           raft::Index newest) {
+  const auto files = storage::list_snapshots(directory);
+  return files && std::ranges::any_of(*files, [&](const storage::ArchivedSnapshot& file) {
+           return file.id.index + 1 >= first_index && file.id.index <= newest;
+         });
+}
+
 }  // namespace
 
 struct NodePersistence::DiskSample {
   storage::SnapshotId snapshot;  // the newest one when the sample was begun
+  raft::Index first_index = 0;   // of the log, at that time
   bool snapshot_is_missing = false;
+  bool can_restart = true;  // as far as snapshots are concerned
   std::optional<uint64_t> free_bytes{};
   std::string contents{};
 };
@@ -98,14 +111,16 @@ void NodePersistence::tick(uint64_t now_us) {
   const FlushArchiveInfo flush = flushes_->largest().value_or(FlushArchiveInfo());
   process_.flush = {
       .index = flush.index, .keys = flush.keys, .age_s = seconds_since(flush.time_us)};
+  flushes_->check_archives();
   report_disk_state();
   sample_disk();
 }
 
 void NodePersistence::report_disk_state() {
   const bool full = storage_.disk_full();
-  if (storage_.log().files_lost()) {
-    if (std::exchange(process_.files_lost, true)) return;
+  process_.files_lost = storage_.files_lost();
+  if (process_.files_lost) {
+    if (!storage_.log().files_lost() || std::exchange(log_loss_reported_, true)) return;
     events_.report(Severity::kError, "disk",
                    fmt::format("Files in {} were deleted, or its volume is gone. This node stores "
                                "no more writes. Do not restart it: run raftkv-cli doctor.",
@@ -123,8 +138,8 @@ void NodePersistence::report_disk_state() {
 void NodePersistence::sample_disk() {
   if (std::exchange(sampling_disk_, true)) return;
   const raft::SnapshotMeta& newest = replica_->dataset().snapshots().newest();
-  const auto sample =
-      std::make_shared<DiskSample>(DiskSample{{.term = newest.term, .index = newest.index}});
+  const auto sample = std::make_shared<DiskSample>(DiskSample{
+      {.term = newest.term, .index = newest.index}, replica_->consensus().first_index()});
   on_pool(
       loop_,
       [sample, directory = config_.data_dir, &log = storage_.log()] {
@@ -133,7 +148,11 @@ void NodePersistence::sample_disk() {
         std::error_code error;
         sample->snapshot_is_missing =
             sample->snapshot.index != 0 && !std::filesystem::exists(file, error) && !error;
-        if (sample->snapshot_is_missing) log.check_files();  // they may have gone with it
+        if (sample->snapshot_is_missing) {
+          log.check_files();  // they may have gone with it
+          sample->can_restart = has_older_start_point(directory + "/snapshots", sample->first_index,
+                                                      sample->snapshot.index);
+        }
         const std::filesystem::space_info space = std::filesystem::space(directory, error);
         if (error) return;
         sample->free_bytes = space.available;
@@ -149,11 +168,16 @@ void NodePersistence::sample_disk() {
 void NodePersistence::on_disk_sample(const DiskSample& sample) {
   SnapshotManager& snapshots = replica_->dataset().snapshots();
   if (storage_.log().files_lost()) snapshots.on_log_lost(replica_->consensus());
+  storage_.set_snapshot_lost(!sample.can_restart &&
+                             sample.snapshot.index == snapshots.newest().index);
+  report_disk_state();
   if (sample.snapshot_is_missing && sample.snapshot.index == snapshots.status().index) {
     snapshots.on_newest_file_missing();
+    const bool waits = !sample.can_restart && !storage_.log().files_lost();
     events_.report(Severity::kWarning, "disk",
-                   fmt::format("The newest snapshot, {}, was deleted.",
-                               storage::snapshot_name(sample.snapshot)));
+                   fmt::format("The newest snapshot, {}, was deleted.{}",
+                               storage::snapshot_name(sample.snapshot),
+                               waits ? " Writes are refused until it is replaced." : ""));
   }
   if (!sample.free_bytes) return;
   process_.disk_free_bytes = *sample.free_bytes;

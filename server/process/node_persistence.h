@@ -73,6 +73,7 @@ class NodePersistence final : public Persistence {
   std::optional<LogReads> log_reads_;
   std::optional<FlushArchiver> flushes_;
   bool disk_full_reported_ = false;
+  bool log_loss_reported_ = false;
   bool sampling_disk_ = false;  // on the thread pool
 };
 

@@ -5,6 +5,7 @@
 
 #include <uv.h>
 
+#include <atomic>
 #include <memory>
 #include <optional>
 #include <string>
@@ -57,7 +58,12 @@ class NodeStorage {
   // Main thread or standby, under the consensus lock.
   void persist(raft::DiskWrite write) { writer_->submit(std::move(write)); }
   // Main thread or standby. False before the start and after close(), when nothing is written.
-  bool disk_full() const { return writer_ != nullptr && writer_->disk_full(); }
+  bool disk_full() const { return writer_ != nullptr && (writer_->disk_full() || snapshot_lost_); }
+  // True if a restart would not find the data. Then disk_full() is true, too.
+  bool files_lost() const { return store_->files_lost() || snapshot_lost_; }
+  // Sets whether every snapshot that a restart could use was deleted. Unlike after a loss of its
+  // own files, the log goes on storing, because it must record the next snapshot.
+  void set_snapshot_lost(bool lost) { snapshot_lost_ = lost; }
   // Records durably that the next start discards the data. The process exits if that fails.
   void record_difference(const DigestDifference& difference);
 
@@ -83,6 +89,7 @@ class NodeStorage {
   std::unique_ptr<storage::RocksLogStore> store_;
   uv_async_t durable_async_{};  // lets the writer thread wake the peer loop
   std::unique_ptr<storage::LogWriter> writer_;
+  std::atomic<bool> snapshot_lost_ = false;
 };
 
 }  // namespace raftkv::server

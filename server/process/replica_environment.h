@@ -72,8 +72,10 @@ class ReplicaEnvironment final : public ReplicaPorts {
     storage_.persist(std::move(write));
   }
   bool disk_full() const override { return storage_.disk_full(); }
-  bool has_room_for_users() const override { return storage_.log().takes_small_writes(); }
-  bool files_lost() const override { return storage_.log().files_lost(); }
+  bool has_room_for_users() const override {
+    return storage_.log().takes_small_writes() && !files_lost();
+  }
+  bool files_lost() const override { return storage_.files_lost(); }
 
   void leadership_changed(const raft::Status& status) override;
   void membership_changed(const MembershipStatus& membership,

@@ -150,7 +150,8 @@ bool Replica::work_in_background() {
   } else {
     more |= defragmenter_.advance(monotonic_us());
   }
-  dataset_.snapshots().compact_retained_log(consensus_, consensus_.ports().disk_full());
+  const bool lacks_space = consensus_.ports().disk_full() && !consensus_.ports().files_lost();
+  dataset_.snapshots().compact_retained_log(consensus_, lacks_space);
   return more || consensus_.has_ready(applier_.accepts_entries());
 }
 

@@ -23,6 +23,10 @@ namespace fs = std::filesystem;
 // without it is unfinished.
 constexpr char kFlushFile[] = "/FLUSH";
 
+std::string archive_path(const std::string& data_dir, const FlushArchiveInfo& flushes) {
+  return fmt::format("{}/{}/{}", data_dir, kFlushesDirectory, flushes.index);
+}
+
 std::optional<FlushArchiveInfo> read_flush_archive_info(const std::string& directory) {
   FlushArchiveInfo kept;
   std::ifstream file(directory + kFlushFile);
@@ -37,6 +41,19 @@ std::vector<std::string> list_directory_paths(const std::string& directory) {
     paths.push_back(it->path());
   }
   return paths;
+}
+
+// True if the archive in `path` is known to lack a file that a restore up to `last` needs.
+bool lacks_files(const std::string& path, raft::Index last) {
+  const auto files = storage::ArchiveFiles::open(storage::Location::directory(path));
+  const auto listing = (*files)->list();
+  if (!listing) return false;
+  const storage::Archive archive = storage::archive_of(*files, "", *listing);
+  raft::Index reached = archive.snapshots.empty() ? 0 : archive.snapshots.front().id.index;
+  for (const storage::Segment& segment : archive.segments) {
+    if (segment.first == reached + 1) reached = segment.last;
+  }
+  return reached < last || !storage::is_archive((*files)->location(), *listing);
 }
 
 }  // namespace
@@ -103,7 +120,7 @@ FlushArchiver::FlushArchiver(uv_loop_t* loop, Replica& replica, const raft::LogR
 }
 
 std::string FlushArchiver::path_of(const FlushArchiveInfo& flushes) const {
-  return fmt::format("{}/{}/{}", data_dir_, kFlushesDirectory, flushes.index);
+  return archive_path(data_dir_, flushes);
 }
 
 void FlushArchiver::on_flush(const Flush& flush) {
@@ -158,10 +175,40 @@ bool FlushArchiver::is_worth_keeping(const FlushArchiveInfo& flushes) const {
          flushes.keys > std::ranges::min(archives_, {}, &FlushArchiveInfo::keys).keys;
 }
 
+void FlushArchiver::check_archives() {
+  if (archives_.empty() || std::exchange(checking_, true)) return;
+  const auto suspects = std::make_shared<std::vector<FlushArchiveInfo>>(archives_);
+  on_pool(
+      loop_,
+      [suspects, data_dir = data_dir_] {
+        std::erase_if(*suspects, [&](const FlushArchiveInfo& kept) {
+          return !lacks_files(archive_path(data_dir, kept), kept.last_index);
+        });
+      },
+      [this, suspects] {
+        checking_ = false;
+        for (const FlushArchiveInfo& lost : *suspects) on_archive_incomplete(lost.index);
+      });
+}
+
+// The remaining files stay until they expire, because they may still help an operator.
+void FlushArchiver::on_archive_incomplete(raft::Index index) {
+  const auto kept = std::ranges::find(archives_, index, &FlushArchiveInfo::index);
+  if (stopped_ || kept == archives_.end() || std::exchange(kept->keys, 0) == 0) return;
+  callbacks_.report(
+      Severity::kWarning,
+      fmt::format("Files in {} were deleted. This node can no longer undo the flush at index {}.",
+                  path_of(*kept), index));
+}
+
 std::optional<FlushArchiveInfo> FlushArchiver::largest() const {
   std::vector<FlushArchiveInfo> all = archives_;
-  if (copy_ != nullptr) all.push_back(copy_->flushes);
-  if (pending_) all.push_back(*pending_);
+  std::erase_if(all, [](const FlushArchiveInfo& kept) { return kept.keys == 0; });
+  // Until its archive is complete, a flush is undone from the node's own snapshot and log.
+  if (!replica_.consensus().ports().files_lost()) {
+    if (copy_ != nullptr) all.push_back(copy_->flushes);
+    if (pending_) all.push_back(*pending_);
+  }
   if (all.empty()) return std::nullopt;
   return std::ranges::max(all, {}, [](const auto& one) { return std::pair(one.keys, one.index); });
 }

@@ -66,6 +66,8 @@ class FlushArchiver {
   void on_flush(const Flush& flush);
   // Call this after each turn. True if a snapshot may begin now.
   bool advance(const std::string& cluster_id);
+  // Call this periodically. Looks in the background for archives whose files were deleted.
+  void check_archives();
   // Returns the undoable flush that deleted the most keys.
   std::optional<FlushArchiveInfo> largest() const;
   // After this, Callbacks::wake is not called any more.
@@ -88,6 +90,7 @@ class FlushArchiver {
   bool has_expired(const FlushArchiveInfo& flushes) const;
   bool is_worth_keeping(const FlushArchiveInfo& flushes) const;
   void add_pending(const FlushArchiveInfo& flushes);
+  void on_archive_incomplete(raft::Index index);
   void refuse_snapshot();
   void begin_copy(const std::string& cluster_id);
   void continue_copy();
@@ -104,10 +107,12 @@ class FlushArchiver {
   std::optional<FlushArchiveInfo>
       pending_;  // flushes since the newest snapshot, not yet being copied
   std::shared_ptr<ArchiveJob> copy_;
+  // An archive that has lost files has 0 keys. It is not offered, and is the first to be displaced.
   std::vector<FlushArchiveInfo> archives_;
   SnapshotDelays delays_;
   storage::FileRemover remover_;
   bool step_in_flight_ = false;  // the pool uses copy_
+  bool checking_ = false;        // check_archives() is on the pool
   bool stopped_ = false;
 };
 

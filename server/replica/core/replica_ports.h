@@ -43,7 +43,7 @@ class ReplicaPorts {
   // While disk_full(): true if the disk's reserve still has room for a change of users or of the
   // topology. A password must remain revocable, because its abuse may be what has filled the disk.
   virtual bool has_room_for_users() const { return false; }
-  // True if disk_full() is true because files of the log were deleted. That lasts until a restart.
+  // True if disk_full() is true because files that a restart needs were deleted.
   virtual bool files_lost() const { return false; }
   // data::heap_bytes() if no other replica shares the process, and otherwise 0.
   virtual size_t dataset_heap_bytes() const { return 0; }

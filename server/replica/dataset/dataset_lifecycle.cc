@@ -78,8 +78,9 @@ bool DatasetLifecycle::advance_snapshot() {
   if (std::exchange(last_seen_index_, last) != last) last_write_us_ = now;
   const bool awaited =
       snapshots_.newest().index < expedited_index_ && now - last_write_us_ >= kIdleUs;
+  const bool replaces_deleted_file = snapshots_.status().index != snapshots_.newest().index;
   snapshots_.set_urgent(snapshot_urgent_ || snapshot_rate_unlimited_ || awaited ||
-                        waits_for_snapshot());
+                        replaces_deleted_file || waits_for_snapshot());
   return snapshots_.advance(consensus_, state_, consensus_.ports().now_wall_us());
 }
 

@@ -2,6 +2,7 @@
 keep running, so that its data can be exported."""
 
 import os
+import resource
 import shutil
 import subprocess
 import unittest
@@ -124,9 +125,72 @@ class DeletedFiles(unittest.TestCase):
                 self.assertEqual(node.call("SAVE"), "OK")
                 shutil.rmtree(snapshots := Path(node.data_dir, "snapshots"))
                 until(lambda snapshots=snapshots: list(snapshots.glob("*.rdb")), 5, "another snapshot")
+                until(lambda: node.raft()["raft_disk_full"] == "0", 5, "writes are accepted again")
             node.kill()
             cluster.start()
             self.assertEqual(node.call("GET", "key"), b"second")
+
+    def test_writes_are_refused_until_the_only_snapshot_is_replaced(self):
+        with Cluster(1, ["--log_tail_bytes=0", "--snapshot_write_bytes=64KiB"]) as cluster:
+            node = cluster.nodes[0]
+            self.assertEqual(node.call("SET", "large", os.urandom(4 << 20)), "OK")  # a minute at that rate
+            self.assertEqual(node.call("SAVE"), "OK")
+            (file,) = Path(node.data_dir).glob("snapshots/*.rdb")
+            (obstacle := file.with_suffix(".rdb.tmp")).mkdir()  # so that the file can't be replaced
+            file.unlink()
+            wait_noticed(node)
+            self.assertIn(REFUSAL, node.call("SET", "key", "refused"))
+            self.assertIn(REFUSAL, node.call("ACL", "SETUSER", "refused"))
+            doctor_says(cluster, "Files in the data directory of n1 were deleted")
+
+            obstacle.rmdir()
+            node.call("BGSAVE")  # spares the wait for the next attempt
+            until(lambda: node.call("SET", "key", "kept") == "OK", 15, "an unthrottled snapshot ends the refusal")
+            until(lambda: cluster.run_cli("doctor").returncode == 0, 10, "the doctor finds nothing", 0.1)
+            node.kill()
+            cluster.start()
+            self.assertEqual(node.call("GET", "key"), b"kept")
+
+    def test_an_older_snapshot_keeps_writes_going_only_if_the_log_continues_it(self):
+        for flags, continues in (([], True), (["--log_tail_entries=0"], False)):
+            with self.subTest(flags), Cluster(1, flags) as cluster:
+                node = cluster.nodes[0]
+                for command in [("SET", "key", 1), ("SET", "key", 2), ("SET", "key", 3), ("SAVE",)] * 2:
+                    self.assertEqual(node.call(*command), "OK")
+                (newest,) = Path(node.data_dir).glob(f"snapshots/snapshot-{node.raft()['raft_snapshot_index']}-*.rdb")
+                (obstacle := newest.with_suffix(".rdb.tmp")).mkdir()  # so that the file can't be replaced
+                newest.unlink()
+                until(lambda node=node: node.raft()["raft_snapshot_index"] == "0", 5, "the node misses its snapshot")
+                if not continues:
+                    self.assertIn(REFUSAL, node.call("SET", "key", "refused"))
+                    continue
+                self.assertEqual(node.call("SET", "key", "kept"), "OK")
+                node.kill()
+                obstacle.rmdir()
+                cluster.start()
+                self.assertEqual(node.call("GET", "key"), b"kept")
+
+    def test_no_undo_of_a_flush_is_offered_once_its_files_are_gone(self):
+        def offers_undo(cluster):
+            return "--before_index" in cluster.run_cli("doctor").stdout
+
+        for lost in ("flushes/*/*", "flushes/*/*.rdb", "flushes/*/*.log", "log/*.log"):
+            with self.subTest(lost), Cluster(1, ["--log_tail_bytes=0"]) as cluster:
+                node = cluster.nodes[0]
+                for command in (("SET", "key", "value"), ("SAVE",), ("FLUSHALL",)):
+                    self.assertEqual(node.call(*command), "OK")
+                if lost.startswith("flushes"):
+                    self.assertEqual(node.call("SAVE"), "OK")  # archives the state before the flush
+                until(lambda: offers_undo(cluster), 10, "the doctor offers the undo", 0.1)
+                delete(node, lost)
+                until(lambda: not offers_undo(cluster), 10, "the doctor no longer offers the undo", 0.1)
+
+    def test_the_table_files_of_the_log_may_use_all_descriptors_that_clients_leave(self):
+        _, hard = before = resource.getrlimit(resource.RLIMIT_NOFILE)
+        self.addCleanup(resource.setrlimit, resource.RLIMIT_NOFILE, before)
+        resource.setrlimit(resource.RLIMIT_NOFILE, (512, hard))
+        with Cluster(1, ["--maxclients=100"]) as cluster:
+            self.assertEqual(resource.prlimit(cluster.nodes[0].process.pid, resource.RLIMIT_NOFILE), (hard, hard))
 
 
 if __name__ == "__main__":
