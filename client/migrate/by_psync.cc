@@ -18,6 +18,10 @@ void advance_replication_offset(RedisSource& server) {
   static_cast<void>(server.call({"PUBLISH", "raftkv-cli migrate", ""}));
 }
 
+MigrationEvent new_copy_because(const std::string& cause) {
+  return {MigrationEvent::Kind::kUnreplayable, cause + ", so all keys must be copied again"};
+}
+
 }  // namespace
 
 Result<MigrationEvent> PsyncTasks::connect() {
@@ -29,9 +33,7 @@ Result<MigrationEvent> PsyncTasks::connect() {
         MigrationEvent::Kind::kPsyncForbidden,
         source.error("is a RaftKV, which can't be followed by PSYNC").error().text};
   }
-  const auto is_known = [this](const Shard& one) {
-    return progress_.positions.contains(one.name());
-  };
+  const auto is_known = [this](const Shard& one) { return progress_.covers_slots_of(one); };
   const bool resumes =
       progress_.following && !progress_.by_scan && std::ranges::all_of(shards_, is_known);
   for (Shard& shard : shards_) {
@@ -89,9 +91,7 @@ Result<MigrationEvent> PsyncTasks::wait_for_files() {
 
 Result<MigrationEvent> PsyncTasks::copy() {
   RAFTKV_TRY(migration_.begin_copy(false, migration_.target().expected_keys(shards_)));
-  // FLUSHALL only if an earlier copy may have left keys: each flush records an event that alarms
-  // the operator.
-  if (std::exchange(progress_.has_written, true)) migration_.add(0, {{"FLUSHALL"}});
+  migration_.add(0, {{"FLUSHALL"}});  // an earlier copy may have left keys
   for (Feed& feed : feeds_) {
     const auto loaded = load(feed);
     if (loaded) continue;
@@ -101,7 +101,8 @@ Result<MigrationEvent> PsyncTasks::copy() {
   }
   for (const Feed& feed : feeds_) {
     const ReplicationLink::Position position = feed.link.position();
-    progress_.positions[feed.name] = {.id = position.id, .offset = position.offset};
+    progress_.positions[feed.name] = {
+        .id = position.id, .offset = position.offset, .epoch = feed.shard.epoch};
   }
   RAFTKV_TRY(migration_.end_copy());
   return MigrationEvent();
@@ -134,9 +135,8 @@ Result<> PsyncTasks::load(Feed& feed) {
   }
 }
 
-Result<MigrationEvent> PsyncTasks::follow(bool slots_moved) {
-  using Kind = MigrationEvent::Kind;
-  progress_.trouble = slots_moved ? kSlotsMovedError : "";
+Result<MigrationEvent> PsyncTasks::follow() {
+  progress_.trouble.clear();
   const bool of_several = feeds_.size() > 1 || migration_.target().is_shard();
   for (Feed& feed : feeds_) {
     if (!feed.applier) feed.applier.emplace(migration_, feed.shard, of_several);
@@ -146,16 +146,14 @@ Result<MigrationEvent> PsyncTasks::follow(bool slots_moved) {
     for (Feed& feed : feeds_) {
       const bool ended = feed.link.end().has_value();
       RAFTKV_TRY(read_some(feed));
-      if (const std::string& name = feed.applier->unsupported_command(); !name.empty())
-        return MigrationEvent{Kind::kUnreplayable, name + " at one primary needs a new copy"};
+      if (const std::string& cause = feed.applier->unreplayable(); !cause.empty())
+        return new_copy_because(cause);
       const auto applied = RAFTKV_TRY(feed.applier->apply_some());
       if (ended && !applied) return interruption_of(feed);
       moved |= applied;
     }
-    if (Clock::now() >= slots_check_at_ && have_slots_moved() != slots_moved) {
-      return slots_moved ? MigrationEvent{Kind::kSlotsRestored}
-                         : MigrationEvent{Kind::kSlotsMoved, kSlotsMovedError};
-    }
+    if (Clock::now() >= slots_check_at_ && have_slots_moved())
+      return new_copy_because("slots of the source have moved");
     migration_.keep_alive();
     RAFTKV_TRY(migration_.writer().status());
     measure_lag();
@@ -179,18 +177,20 @@ Result<> PsyncTasks::read_some(Feed& feed) {
     RAFTKV_TRY(feed.applier->receive({buffer_.data(), bytes}));
   }
   // Store the current replication id: after a failover at the source, the new id is valid for the
-  // earlier offsets, too.
+  // earlier offsets, too. The new primary also has a new epoch.
   progress_.positions[feed.name].id = feed.link.position().id;
+  progress_.positions[feed.name].epoch = feed.shard.epoch;
   return {};
 }
 
-// The streams do not show that a slot has moved to a primary that is not followed.
+// The streams do not show that a slot has moved to a primary that is not followed. Nor does Redis 7
+// replicate the deletion of the keys of a slot that was taken from it.
 bool PsyncTasks::have_slots_moved() {
   slots_check_at_ = Clock::now() + std::chrono::seconds(1);
   bool have_moved = false;
   for (Feed& feed : feeds_) {
     if (!feed.answers) continue;
-    const auto changed = has_other_slots(feed.shard);
+    const auto changed = has_moved_slots(feed.shard);
     feed.answers = changed.has_value();
     have_moved |= changed.value_or(false);
   }

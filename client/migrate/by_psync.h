@@ -23,8 +23,7 @@ class PsyncTasks {
   Result<MigrationEvent> request_remaining_copies();
   Result<MigrationEvent> wait_for_files();
   Result<MigrationEvent> copy();
-  // Also returns when `slots_moved` is no longer accurate.
-  Result<MigrationEvent> follow(bool slots_moved);
+  Result<MigrationEvent> follow();
 
  private:
   struct Feed {

@@ -20,7 +20,6 @@ void check_notifications(RedisSource& server, Reporter& reporter) {
 
 Result<MigrationEvent> ScanTasks::copy() {
   RAFTKV_TRY(migration_.begin_copy(true, migration_.target().expected_keys(shards_)));
-  migration_.progress().has_written = true;
   for (size_t i = 0; i < shards_.size(); ++i) {
     check_notifications(shards_[i].server, migration_.reporter());
     RAFTKV_TRY(changes_[i].start(shards_[i].server.options()));

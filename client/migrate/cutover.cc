@@ -44,7 +44,7 @@ class CutoverPart {
           "the copy is not complete: {}\nWait until raftkv-cli migrate status says 'following'.",
           progress.text()));
     }
-    const auto is_new = [&](const Shard& one) { return !progress.positions.contains(one.name()); };
+    const auto is_new = [&](const Shard& one) { return !progress.covers_slots_of(one); };
     if (!progress.by_scan && std::ranges::any_of(shards_, is_new))
       return std::unexpected(kSlotsMovedError);
     return target_.check_source_intact(shards_, progress);

@@ -177,6 +177,7 @@ Result<> reconnect(LiveMigration& migration, Shards& shards) {
       shards = *std::move(found);
       return migration.target().check_source_intact(shards, migration.progress());
     }
+    migration.progress().trouble = found.error().text;
     migration.reporter().warn(found.error().text);
   }
 }
@@ -220,8 +221,7 @@ class MigrationLoop {
         migration_.reporter().result("goes on where the migration has stopped");
         return MigrationEvent();
       case kFollowing:
-      case kSlotsMoved:
-        return psync_->follow(machine_.state() == kSlotsMoved);
+        return psync_->follow();
       case kDiscardingCopy:
         RAFTKV_TRY(migration_.begin_copy(false, 0));
         RAFTKV_TRY(migration_.interrupt(machine_.reason()));
@@ -266,12 +266,11 @@ Result<> outcome_of(MigrationPart& part, const Error& ended) {
 // Predicts the answers to PSYNC. A backlog may overflow before the migration starts.
 bool can_resume(const Shards& sources, const Progress& progress) {
   return !progress.by_scan && std::ranges::all_of(sources, [&](const Shard& source) {
-    const auto found = progress.positions.find(source.name());
-    if (found == progress.positions.end() || !found->second.is_continued_by(source.server))
-      return false;
+    if (!progress.covers_slots_of(source)) return false;
+    const Progress::Position& position = progress.positions.at(source.name());
     const InfoText& info = source.server.info();
-    return info.number("repl_backlog_active") == 1 &&
-           info.number("repl_backlog_first_byte_offset") <= found->second.offset + 1;
+    return position.is_continued_by(source.server) && info.number("repl_backlog_active") == 1 &&
+           info.number("repl_backlog_first_byte_offset") <= position.offset + 1;
   });
 }
 

@@ -25,17 +25,9 @@ std::string MigrationMachine::step(const MigrationEvent& event) {
     case Kind::kInterrupted:
       return on_interruption(event.reason);
     case Kind::kUnreplayable:
-      RAFTKV_CHECK(state_ == kFollowing || state_ == kSlotsMoved, "no stream is followed");
+      RAFTKV_CHECK(state_ == kFollowing, "no stream is followed");
       reason_ = event.reason;
       enter(kDiscardingCopy);
-      return "";
-    case Kind::kSlotsMoved:
-      RAFTKV_CHECK(state_ == kFollowing, "slots are watched only while the streams are followed");
-      enter(kSlotsMoved);
-      return event.reason;
-    case Kind::kSlotsRestored:
-      RAFTKV_CHECK(state_ == kSlotsMoved, "slots are restored that have not moved");
-      enter(kFollowing);
       return "";
     case Kind::kFailed:
       reason_ = event.reason;
@@ -108,8 +100,7 @@ void MigrationMachine::enter(MigrationState state) {
   using enum MigrationState;
   state_ = state;
   if (state == kCopying || state == kScanning) copy_ = Copy::kPartial;
-  const bool follows =
-      state == kFollowing || state == kSlotsMoved || state == kFollowingNotifications;
+  const bool follows = state == kFollowing || state == kFollowingNotifications;
   RAFTKV_CHECK(!follows || has_complete_copy(), "writes are applied to an incomplete copy");
 }
 

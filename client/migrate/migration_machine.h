@@ -9,15 +9,14 @@
 namespace raftkv::client {
 
 enum class MigrationState : uint8_t {
-  kConnecting,        // send PSYNC to each primary, with the stored position if there is one
-  kRequestingCopies,  // ask the primaries that could continue for a full copy, too
-  kAwaitingFiles,     // keep the complete copy until all RDB files have arrived
-  kCopying,           // replace all keys by those of the RDB files
-  kResuming,          // announce that no copy is needed
-  kFollowing,         // apply the replication streams
-  kSlotsMoved,        // the same, but the copy may lack the keys of a primary that is not followed
-  kDiscardingCopy,    // mark the copy as incomplete, so that no cutover takes it
-  kScanning,          // copy all keys by SCAN
+  kConnecting,              // send PSYNC to each primary, with the stored position if there is one
+  kRequestingCopies,        // ask the primaries that could continue for a full copy, too
+  kAwaitingFiles,           // keep the complete copy until all RDB files have arrived
+  kCopying,                 // replace all keys by those of the RDB files
+  kResuming,                // announce that no copy is needed
+  kFollowing,               // apply the replication streams
+  kDiscardingCopy,          // mark the copy as incomplete, so that no cutover takes it
+  kScanning,                // copy all keys by SCAN
   kFollowingNotifications,  // copy the keys that keyspace notifications name
   kReconnecting,            // wait until the source is back, and find its primaries
   kEnded,                   // by an error, a cutover, an abort or another migration
@@ -29,9 +28,7 @@ struct MigrationEvent {
     kAnswered,        // all primaries have accepted PSYNC
     kPsyncForbidden,  // a primary will never accept it
     kInterrupted,     // a connection to the source is lost
-    kUnreplayable,    // a stream has a command that concerns the keys of other primaries
-    kSlotsMoved,      // a primary owns other slots than at the time of the copy
-    kSlotsRestored,   // that is no longer so
+    kUnreplayable,    // slots have moved, or a command concerns the keys of other primaries
     kFailed,          // trying again would not help
   };
 

@@ -16,10 +16,10 @@ static void from_json(const nlohmann::json& json, DatabaseKey& key) {
 }
 
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(SkipRules, unsupported, all_users, functions, keys, users)
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Progress::Position, id, offset, database, stale)
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Progress, by_scan, following, trouble, has_written,
-                                   needs_comparison, skip, skipped, group_changes, keys_copied,
-                                   keys_expected, rounds, lag_ms, writes_per_s, positions, users)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Progress::Position, id, offset, database, epoch, stale)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Progress, by_scan, following, trouble, needs_comparison, skip,
+                                   skipped, group_changes, keys_copied, keys_expected, rounds,
+                                   lag_ms, writes_per_s, positions, users)
 
 static bool has_history(const InfoText& info, const std::string& id) {
   return info.text("run_id") == id || info.text("master_replid") == id ||
@@ -32,9 +32,21 @@ bool Progress::Position::is_continued_by(const RedisSource& server) const {
          (info.text("master_replid2") != id || info.number("second_repl_offset") > offset);
 }
 
+bool Progress::Position::precedes_slot_move(std::string_view replication_id,
+                                            uint64_t current_epoch) const {
+  // A failover raises the epoch, too, but it also changes the replication id.
+  return current_epoch != epoch && replication_id == id;
+}
+
 bool Progress::is_history_of(const Shard& shard) const {
   return std::ranges::any_of(
       positions, [&](const auto& one) { return has_history(shard.server.info(), one.second.id); });
+}
+
+bool Progress::covers_slots_of(const Shard& shard) const {
+  const auto found = positions.find(shard.name());
+  return found != positions.end() &&
+         !found->second.precedes_slot_move(shard.server.info().text("master_replid"), shard.epoch);
 }
 
 size_t Progress::listed_key_bytes() const {

@@ -27,17 +27,19 @@ struct Progress {
     std::string id;  // the replication id; by SCAN, the run id
     uint64_t offset = 0;
     uint32_t database = 0;  // that the stream has selected there
+    uint64_t epoch = 0;     // Shard::epoch of the primary with this replication id
     // Keys that must be copied by value, each with the end offset of the first write that it lacks.
     std::map<DatabaseKey, uint64_t> stale{};
 
     // True if `server` has all writes that were applied from this stream. One that has restarted
     // from an older file does not.
     bool is_continued_by(const RedisSource& server) const;
+    // True if a primary with these values has taken a slot since this position was stored.
+    bool precedes_slot_move(std::string_view replication_id, uint64_t current_epoch) const;
   };
 
-  bool by_scan = false;      // the source forbids PSYNC
-  bool following = false;    // the copy is complete
-  bool has_written = false;  // the cluster may have keys
+  bool by_scan = false;    // the source forbids PSYNC
+  bool following = false;  // the copy is complete
   // Any key may be stale or skipped, so the cutover must compare all. The lists are empty then.
   bool needs_comparison = false;
   SkipRules skip;
@@ -55,6 +57,8 @@ struct Progress {
 
   // True if `shard` is one of the servers that were followed, or was a replica of one.
   bool is_history_of(const Shard& shard) const;
+  // False if slots have moved to or from `shard` since the copy, even if they have moved back.
+  bool covers_slots_of(const Shard& shard) const;
   // About how many bytes the stale and the skipped keys take in encode().
   size_t listed_key_bytes() const;
   void require_comparison();

@@ -46,11 +46,13 @@ bool changes_no_key(std::string_view name) {
                           "SCRIPT", "FUNCTION"});
 }
 
-// True for commands that can't be replayed from one shard of several. A flush would delete the
-// other shards' keys. A slot migration deletes a key in one replication stream and creates it in
-// another, in unknown order.
-bool concerns_other_shards(std::string_view name) {
-  return is_any_of(name, {"FLUSHALL", "FLUSHDB", "RESTORE-ASKING", "TRIMSLOTS", "CLUSTER"});
+// For a command that can't be replayed from one shard of several, what has happened at the source;
+// otherwise empty. A flush would delete the other shards' keys. A slot migration deletes a key in
+// one replication stream and creates it in another, in unknown order.
+std::string_view cross_shard_change(std::string_view name) {
+  if (is_any_of(name, {"FLUSHALL", "FLUSHDB"})) return "a primary of the source was flushed";
+  const bool moves = is_any_of(name, {"RESTORE-ASKING", "TRIMSLOTS", "CLUSTER"});
+  return moves ? "the source is moving slots" : "";
 }
 
 bool is_root_path(std::string_view path) {
@@ -181,7 +183,7 @@ StreamApplier::StreamApplier(LiveMigration& migration, Shard& shard, bool of_sev
 }
 
 bool StreamApplier::wants_bytes() const {
-  return unsupported_command_.empty() &&
+  return unreplayable_.empty() &&
          (last_parsed_.end_offset - position().offset < kBatchBytes || batch_size() == 0);
 }
 
@@ -206,7 +208,7 @@ Result<> StreamApplier::receive(std::string_view bytes) {
 
 void StreamApplier::add_write(Arguments words) {
   const std::string& name = words[0];
-  if (is_one_of_several_shards_ && concerns_other_shards(name)) unsupported_command_ = name;
+  if (is_one_of_several_shards_ && unreplayable_.empty()) unreplayable_ = cross_shard_change(name);
   if (same_word(name, "SELECT")) last_parsed_.database = database_number(words.back());
   if (is_any_of(name, {"MULTI", "EXEC"})) last_parsed_.in_transaction = same_word(name, "MULTI");
   const uint64_t begin = writes_.empty() ? position().offset : writes_.back().end_offset;

@@ -32,9 +32,9 @@ class StreamApplier {
   Result<> receive(std::string_view bytes);
   // Commits a batch of writes or of values. False if there was nothing to do.
   Result<bool> apply_some();
-  // The name of a command that can't be applied alongside the streams of other shards, so that a
-  // new full copy is needed; empty if there was none.
-  const std::string& unsupported_command() const { return unsupported_command_; }
+  // Why this stream can't be applied alongside those of other shards, so that a new full copy is
+  // needed; empty if it can.
+  const std::string& unreplayable() const { return unreplayable_; }
 
  private:
   struct Write {
@@ -70,7 +70,7 @@ class StreamApplier {
   const bool has_other_bloom_defaults_;
   const bool has_valkey_json_;
   KeyReader source_;
-  std::string unsupported_command_;
+  std::string unreplayable_;
 
   resp::RequestParser parser_;
   std::string input_;

@@ -21,8 +21,9 @@
 namespace raftkv::client {
 
 inline constexpr char kSlotsMovedError[] =
-    "slots of the source have moved since the copy. Stop raftkv-cli migrate and run it again, "
-    "which copies all keys again";
+    "slots of the source have moved since the copy. raftkv-cli migrate copies all keys again; "
+    "restart it if it does not. "
+    "Then repeat this command";
 inline constexpr char kNoMigrationError[] = "no migration runs: the cluster is not in import mode";
 
 struct TargetLimits {

@@ -94,16 +94,22 @@ class Source:
         self.assign_slots()
 
     def wait_agreed(self):
-        """Waits until all nodes of the cluster serve, know each other, and have the same slot map."""
+        """Waits until all nodes of the cluster serve, know each other, and have the same slots and epochs."""
+
+        def state_of(line):
+            return int(line[6]) if "master" in line[2] else None, [word for word in line[8:] if word[0] != "["]
 
         def view_of(server):
             lines = [line.split() for line in server.call("CLUSTER", "NODES").decode().splitlines()]
-            return {line[0]: [word for word in line[8:] if word[0] != "["] for line in lines if "handshake" not in line[2]}
+            return {line[0]: state_of(line) for line in lines if "handshake" not in line[2]}
 
         def agree():
             views = [view_of(server) for server in self.servers]
             serve = all(b"cluster_state:ok" in server.call("CLUSTER", "INFO") for server in self.servers)
-            return serve and all(view == views[0] and len(view) == len(views) for view in views)
+            # One of two primaries with the same epoch will raise it, which migrate takes for a moved slot.
+            epochs = [epoch for epoch, _ in views[0].values() if epoch is not None]
+            settled = len(set(epochs)) == len(epochs)
+            return serve and settled and all(view == views[0] and len(view) == len(views) for view in views)
 
         until(agree, 60, "the source's nodes agree")
 

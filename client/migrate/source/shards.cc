@@ -12,12 +12,14 @@ namespace {
 
 // A line of CLUSTER NODES.
 struct ClusterNode {
+  std::string id;
   std::optional<Address> address;
   std::string hostname;
   bool is_self = false;
   bool is_live_primary = false;
+  uint64_t epoch = 0;
   SlotSet slots;
-  SlotSet migrating;  // listed only in the node's own line
+  std::map<uint16_t, std::string> migrating;  // slot to node id; only in the node's own line
 };
 
 std::vector<std::string_view> split_at(std::string_view text, char separator) {
@@ -33,6 +35,8 @@ std::optional<ClusterNode> parse_cluster_node(std::string_view line) {
   const std::vector<std::string_view> fields = split_at(line, ' ');
   if (fields.size() < kFirstSlotField) return std::nullopt;
   ClusterNode node;
+  node.id = fields[0];
+  node.epoch = info_number(fields[6]).value_or(0);
   if (const auto address = parse_address(fields[1].substr(0, fields[1].find('@'))))
     node.address = *address;
   if (const auto names = split_at(fields[1], ','); names.size() > 1) node.hostname = names[1];
@@ -46,9 +50,13 @@ std::optional<ClusterNode> parse_cluster_node(std::string_view line) {
     if (field.contains("-<-")) continue;
     const size_t arrow = field.find("->-");  // "[93->-id]"
     const auto slots = SlotSet::parse(arrow == field.npos ? field : field.substr(1, arrow - 1));
-    if (!slots) return std::nullopt;
-    SlotSet& all = arrow == field.npos ? node.slots : node.migrating;
-    all = all | *slots;
+    if (!slots || slots->empty()) return std::nullopt;
+    if (arrow == field.npos) {
+      node.slots = node.slots | *slots;
+    } else {
+      const std::string_view target = field.substr(arrow + 3);
+      node.migrating[slots->ranges().front().first] = target.substr(0, target.find(']'));
+    }
   }
   return node;
 }
@@ -84,7 +92,9 @@ Result<std::map<Address, SlotSet>> read_slots(RedisSource& node) {
     covered += row.elements[1].integer - row.elements[0].integer + 1;
   }
   if (covered == kSlotCount) return slots;
-  return node.error(fmt::format("knows a primary for only {} of {} slots", covered, kSlotCount));
+  return node.error(fmt::format(
+      "knows a primary for only {} of {} slots. Assign the others with redis-cli --cluster fix {}",
+      covered, kSlotCount, node.options().address.to_string()));
 }
 
 // What a primary says about itself.
@@ -93,6 +103,14 @@ Result<ClusterNode> read_own_node(RedisSource& server) {
   const auto self = std::ranges::find_if(nodes, &ClusterNode::is_self);
   if (self == nodes.end()) return server.error("does not list itself in CLUSTER NODES");
   return *self;
+}
+
+// Only for a message, so it falls back to the id.
+std::string address_of_node(RedisSource& server, const std::string& id) {
+  for (const ClusterNode& node : read_nodes(server).value_or(std::vector<ClusterNode>())) {
+    if (node.id == id && node.address) return node.address->to_string();
+  }
+  return "the node " + id;
 }
 
 Result<Shards> open_slot_owners(const RedisSource::Options& options) {
@@ -105,7 +123,9 @@ Result<Shards> open_slot_owners(const RedisSource::Options& options) {
   const auto primaries = RAFTKV_TRY(read_slots(given));
   for (const auto& [address, slots] : primaries) {
     auto server = RAFTKV_TRY(given.open_peer(address));
-    shards.push_back({.server = std::move(server), .in_cluster = true, .slots = slots});
+    const uint64_t epoch = RAFTKV_TRY(read_own_node(server)).epoch;
+    shards.push_back(
+        {.server = std::move(server), .in_cluster = true, .slots = slots, .epoch = epoch});
   }
   return shards;
 }
@@ -156,23 +176,26 @@ Result<> check_slots_stable(Shards& shards) {
                       "disagree, repair that with redis-cli --cluster fix {}",
                       address));
     }
-    if (const SlotSet open = self.migrating & self.slots; !open.empty()) {
+    if (self.epoch != shard.epoch)
+      return shard.server.error("has a new config epoch, so slots may have moved. Try again");
+    for (const auto& [slot, target] : self.migrating) {
+      if (!self.slots.contains(slot)) continue;
       // A MIGRATE that has timed out leaves its keys on both nodes. Then the fix alone fails
       // halfway, which hides the moved keys, and --cluster-replace may overwrite newer values.
       return shard.server.error(fmt::format(
-          "is moving slot {} to another node. Wait until the resharding has finished. If it was "
+          "is moving slot {} to {}. Wait until the resharding has finished. If it was "
           "interrupted, move the slot's remaining keys with MIGRATE ... REPLACE, because the other "
           "node may have old copies of them. Then run redis-cli --cluster fix {}",
-          open.ranges().front().first, address));
+          slot, address_of_node(shard.server, target), address));
     }
   }
   return {};
 }
 
-Result<bool> has_other_slots(Shard& shard) {
+Result<bool> has_moved_slots(Shard& shard) {
   if (!shard.in_cluster) return false;
   const auto self = RAFTKV_TRY(read_own_node(shard.server));
-  return self.is_live_primary && self.slots != shard.slots;
+  return self.is_live_primary && (self.slots != shard.slots || self.epoch != shard.epoch);
 }
 
 Result<uint64_t> count_stray_keys(Shard& shard) {

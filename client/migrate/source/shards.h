@@ -21,6 +21,7 @@ struct Shard {
   RedisSource server;
   bool in_cluster = false;
   SlotSet slots = SlotSet::all();
+  uint64_t epoch = 0;  // its config epoch, which a primary raises to take a slot
 };
 using Shards = std::vector<Shard>;
 
@@ -30,11 +31,11 @@ Result<Shards> open_shards(const RedisSource::Options& options);
 // Connects to the primaries that own slots, and calls check_slots_stable(). Refuses a replica: it
 // may lag, and can't be fenced.
 Result<Shards> open_primaries(const RedisSource::Options& options);
-// Fails unless each primary confirms that it owns exactly its slots, and is moving none of them.
-// Only then does it have all keys that clients can read in these slots.
+// Fails unless each primary confirms that it owns exactly its slots, in the same epoch, and is
+// moving none of them. Only then does it have all keys that clients can read in these slots.
 Result<> check_slots_stable(Shards& shards);
-// True if the server is still a primary, and now owns other slots.
-Result<bool> has_other_slots(Shard& shard);
+// True if the server is still a primary, and now has other slots or another epoch.
+Result<bool> has_moved_slots(Shard& shard);
 // The number of keys that the server has in slots of other primaries.
 Result<uint64_t> count_stray_keys(Shard& shard);
 

@@ -2,7 +2,7 @@
 
 from tests.chaos.migration import NO_PSYNC, checked, cli
 from tests.chaos.migration_resharded import Resharding, fix_as_advised
-from tests.harness.cluster import main, until
+from tests.harness.cluster import HOST, main, until
 from tests.harness.wire import ConnectionLost
 from tests.integration.operations.migration_test import MigrationTestCase
 
@@ -49,7 +49,7 @@ class Resharded(MigrationTestCase):
         self.cut_over()
         self.assertEqual(self.ours.pipeline([("EXISTS", *self.keys), ("GET", "{b}5")]), [len(self.keys), b"newer"])
 
-    def test_a_resharding_after_the_copy_is_noticed_by_compare_and_the_cutover(self):
+    def test_a_resharding_after_the_copy_is_noticed_and_leads_to_a_new_copy(self):
         resharding = self.start_resharding()
         migrate = self.migrate().wait_following()
         resharding.run("some keys")
@@ -57,12 +57,63 @@ class Resharded(MigrationTestCase):
         self.fails("is missing here", "compare", "--from", self.source.address)
         self.fails("--cluster fix", "migrate", "cutover")
         resharding.run("both assigned")
-        self.fails("run it again", "migrate", "cutover")
-        until(lambda: self.cluster.run_cli("migrate", "status").returncode == 1, 20, "the status shows that slots have moved")
-        migrate.kill()
-        self.migrate().wait_following()
+        migrate.wait_for_text("follows the source", times=2)
         self.cut_over()
         self.assertEqual(self.ours.call("EXISTS", *self.keys), len(self.keys))
+
+    def test_the_status_names_the_slot_that_migrate_waits_for(self):
+        self.start_resharding()
+        self.migrate().wait_following()
+        move = Resharding(self.source, "{b}", self.source.server_of("{a}"))
+        move.run("some keys")
+        text = f"is moving slot {move.slot} to {HOST}:{self.source.port_of('{a}')}."
+        until(lambda: text in self.cluster.run_cli("migrate", "status").stdout, 20, f"the status says '{text}'")
+
+    def force_slot(self, tag, target):
+        """The old owner drops the slot's keys. Redis 7 does not replicate that."""
+        move = Resharding(self.source, tag, target)
+        move.set_slot(target, "IMPORTING", move.owner)
+        move.set_slot(target, "NODE", target)
+        self.source.wait_agreed()
+
+    def test_a_slot_that_was_taken_away_and_given_back_needs_a_new_copy(self):
+        move = self.start_resharding("cluster-allow-replica-migration no\n")
+        migrate = self.migrate().wait_following()
+        self.force_slot("{b}", move.target)
+        migrate.wait_for_text("slots of the source have moved")
+        migrate.wait_for_text("follows the source", times=2)
+        checked(move.target.call("SET", "{b}0", "dropped on the way back"))
+        self.force_slot("{b}", move.owner)
+        migrate.wait_for_text("follows the source", times=3).kill()
+        self.assertEqual(self.ours.call("EXISTS", "{b}0", "{b}1"), 0)
+
+        checked(move.owner.call("SET", "{b}0", "dropped while migrate does not run"))
+        migrate = self.migrate().wait_following()
+        migrate.wait(lambda: self.ours.call("EXISTS", "{b}0"), "the key has arrived").kill()
+        for target in (move.target, move.owner):
+            self.force_slot("{b}", target)
+        self.fails("slots of the source have moved", "migrate", "cutover")
+        self.migrate().wait_for_text("follows the source")
+        self.cut_over()
+        self.assertEqual(self.ours.call("EXISTS", "{b}0"), 0)
+
+    def test_the_new_epoch_of_a_failover_needs_no_new_copy(self):
+        move = self.start_resharding()
+        checked(move.target.call("CLUSTER", "REPLICATE", move.owner.call("CLUSTER", "MYID")))
+        until(lambda: move.owner.pipeline([("INCR", "{b}n"), ("WAIT", 1, 100)])[1], 30, "the replica follows")
+        self.source.wait_agreed()
+        migrate = self.migrate().wait_following()
+        checked(move.target.call("CLUSTER", "FAILOVER"))
+        until(lambda: self.source.server_of("{b}") is move.target, 30, "the replica has taken over")
+        self.source.wait_agreed()
+        checked(move.target.call("SET", "{b}0", "after the failover"))
+        migrate.wait(lambda: self.ours.call("GET", "{b}0") == b"after the failover", "the new primary is followed")
+        self.cut_over()
+        self.assertEqual(migrate.output().count("follows the source"), 1, migrate.output())
+
+    def test_a_slot_without_an_owner_is_refused_with_a_remedy(self):
+        self.start_source(cluster=True).call("CLUSTER", "DELSLOTS", 100)
+        self.fails(f"redis-cli --cluster fix {self.source.address}", "migrate", "--from", self.source.address)
 
     def test_stray_keys_and_their_expiry_are_left_out(self):
         self.expire_a_stray_key()

@@ -66,15 +66,6 @@ TEST(MigrationMachine, ACommandThatConcernsOtherPrimariesDiscardsTheCopyAtOnce) 
   EXPECT_EQ(path_of(machine, {kDone, answers(2, 0)}), (Path{kConnecting, kCopying}));
 }
 
-TEST(MigrationMachine, MovedSlotsAreReportedAndTheCopyIsKept) {
-  MigrationMachine machine(Copy::kNone);
-  path_of(machine, {answers(2, 0), kDone});
-  EXPECT_EQ(machine.step({Kind::kSlotsMoved, "moved"}), "moved");
-  EXPECT_EQ(machine.state(), kSlotsMoved);
-  EXPECT_TRUE(machine.has_complete_copy());
-  EXPECT_EQ(path_of(machine, {{Kind::kSlotsRestored}}), Path{kFollowing});
-}
-
 TEST(MigrationMachine, WithoutPsyncEachInterruptionNeedsAnotherScan) {
   MigrationMachine machine(Copy::kNone);
   EXPECT_EQ(path_of(machine, {kForbidden, kDone, kLost, kDone}),
@@ -131,9 +122,7 @@ struct World {
         complete = true;
         return kDone;
       case kFollowing:
-      case kSlotsMoved:
-        if (happens(3)) return kFlushed;
-        return {state == kFollowing ? Kind::kSlotsMoved : Kind::kSlotsRestored};
+        return kFlushed;
       case kFollowingNotifications:
         return kLost;
       default:
@@ -161,7 +150,7 @@ TEST(MigrationMachine, UnderRandomFaultsNoCopyIsLostOrMixedAndAfterwardsTheSourc
         ASSERT_EQ(world.copies, 3U) << "the keys of a primary that continues would be flushed";
         ASSERT_TRUE(!world.complete || world.has_files) << "the only copy would be at risk";
       }
-      if (state == kFollowing || state == kSlotsMoved || state == kFollowingNotifications) {
+      if (state == kFollowing || state == kFollowingNotifications) {
         ASSERT_TRUE(world.complete);
         has_followed_since |= !faults;
       }
