@@ -135,7 +135,9 @@ void Applier::replay_command(CommandPosition position, KeyListener* listener) {
 }
 
 void Applier::replay_write(const CommandSpec& spec, KeyListener* listener) {
-  const CommandSpec* flushes = find_flush_command(spec, reader_.args());
+  // As in Item::run_write(), a migration's flush does not count.
+  const CommandSpec* flushes =
+      state_.in_import_mode() ? nullptr : find_flush_command(spec, reader_.args());
   const size_t keys = flushes != nullptr ? state_.databases().size() : 0;
   resp::ReplyWriter reply(discarded_reply_);
   PatternResults logged(reader_.pattern_results());

@@ -244,7 +244,8 @@ void Item::run_write(const CommandSpec& spec, Args args, uint32_t database,
                      resp::ReplyWriter& reply, const Caller& caller) {
   const uint64_t writes = state_.replay_inputs().writes;
   const size_t used = spec.wrapped_at != nullptr ? state_.databases().live_memory() : 0;
-  const CommandSpec* flushes = find_flush_command(spec, args);
+  // A migration flushes only its own copy, which nobody needs to undo.
+  const CommandSpec* flushes = state_.in_import_mode() ? nullptr : find_flush_command(spec, args);
   const size_t keys = flushes != nullptr ? state_.databases().size() : 0;
   const std::string_view given = imported_pattern_results_;
   PatternResults pattern_results = given.empty() ? PatternResults() : PatternResults(given);

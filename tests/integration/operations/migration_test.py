@@ -230,8 +230,10 @@ class Migrations(MigrationTestCase):
         theirs.call("SET", "deleted meanwhile", 1)
         self.migrate().wait_following().kill()
         theirs.pipeline([("DEL", "deleted meanwhile"), *[("SET", "k", "x" * 50_000)] * 40])
+        flushes = self.cluster.run_cli("events").stdout.count("FLUSHALL")
         self.migrate().wait_for_text("copied again").wait_following()
         self.cut_over()
+        self.assertEqual(self.cluster.run_cli("events").stdout.count("FLUSHALL"), flushes, "migrate's own flush is reported")
 
     def test_writes_that_are_larger_than_an_entry_arrive_in_slices(self):
         theirs = self.start_source()
