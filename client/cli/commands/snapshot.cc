@@ -206,10 +206,13 @@ class ExportCommand : public SnapshotCommandBase {
   static std::string incomplete_text(const std::string& file, const ExportOutcome& outcome) {
     const SnapshotInfo& info = outcome.snapshot.info;
     return fmt::format(
-        "{} is incomplete: it has {} keys, but lacks the log entries {} to {} of n{}, which may "
-        "have acknowledged writes. The node can't apply them without a leader. If the quorum is "
-        "permanently lost, docs/operating/recovery.md says how to keep them",
-        file, outcome.keys, info.index + 1, info.unconfirmed_log_end, info.node);
+        "{} is incomplete: it has {} keys at snapshot_index={}, but lacks the log entries {} to {} "
+        "of n{}, which may "
+        "have acknowledged writes. The node can't apply them without a leader. The file was kept. "
+        "If the quorum is "
+        "permanently lost and the node still has its log, forcing a new cluster recovers these "
+        "entries (docs/operating/recovery.md)",
+        file, outcome.keys, info.index, info.index + 1, info.unconfirmed_log_end, info.node);
   }
 
   void name_needed_server(const ExportOutcome& outcome, const Console& console) const {

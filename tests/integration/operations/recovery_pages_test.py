@@ -252,7 +252,7 @@ class RecoveryPages(unittest.TestCase):
             end = survivor.raft()["raft_last_index"]  # the archiver has written, too, until the crash
 
             export = f"raftkv-cli export --node {HOST}:{survivor.port} --out part.rdb\n"
-            self.assertRegex(site.shell(survivor, export, code=1), f"part.rdb is incomplete: .* to {end} of n1")
+            self.assertRegex(site.shell(survivor, export, code=1), f"part.rdb is incomplete: .* at snapshot_index=\\d+, .* to {end} of n1.* was kept")
             (survivor.home / "part.rdb").write_text("an earlier export")
             self.assertIn("is left as it was", site.shell(survivor, export.rstrip() + " --replace\n", code=1))
             self.assertEqual((survivor.home / "part.rdb").read_text(), "an earlier export")
