@@ -88,8 +88,10 @@ void add(std::vector<Finding>& all, Finding finding) {
   });
   if (known == all.end()) return all.push_back(std::move(finding));
   if (cause_rank(finding) <= cause_rank(*known)) return;
-  // The leader's text also says how many nodes are left.
-  if (known->rule == Rule::kSilent) {
+  // The leader's text also says how many nodes are left. The text of kHangs would only repeat it.
+  if (known->rule == Rule::kSilent && finding.rule == Rule::kHangs) {
+    finding.what = known->what;
+  } else if (known->rule == Rule::kSilent) {
     finding.what += (finding.what.ends_with('.') ? " " : ". ") + known->what;
   }
   *known = std::move(finding);

@@ -53,9 +53,10 @@ void diagnose_disk(bool leads, const std::string& who, const NodeReport& report,
     all.push_back(unwritable_disk_finding(id, report, leads));
   } else if (report.free_bytes != 0 && report.free_bytes < kLowDiskBytes) {
     all.push_back({Severity::kWarning, Rule::kDiskSpace, id,
-                   fmt::format("{} has {} left on its disk, and needs {} to accept writes.{}", who,
-                               human_bytes(report.free_bytes), human_bytes(report.needed_bytes),
-                               disk_contents_text(report)),
+                   fmt::format("{} has {} left on its disk, below the warning threshold of {}. It "
+                               "needs {} to accept writes.{}",
+                               who, human_bytes(report.free_bytes), human_bytes(kLowDiskBytes),
+                               human_bytes(report.needed_bytes), disk_contents_text(report)),
                    advice_on_freeing_space(report)});
   }
   if (report.sync_minute_p99_us > kSlowSyncUs) {

@@ -29,8 +29,11 @@ int report_error(std::string_view command, bool json, const Error& error, int co
   if (json) {
     print_json({{"ok", false}, {"error", error.text}, {"inconclusive", inconclusive}});
   } else {
-    fmt::print(stderr, "raftkv-cli {}: {}{}\n", command, error.text,
-               inconclusive ? ". The archive may be intact; try again" : "");
+    fmt::print(
+        stderr, "raftkv-cli {}: {}{}\n", command, error.text,
+        inconclusive
+            ? ". The archive may be intact. Check the location and the credentials, and try again"
+            : "");
   }
   return code;
 }

@@ -37,6 +37,12 @@ void print_progress(std::string_view what, uint64_t done, uint64_t all) {
 
 Result<std::vector<History>> History::open_all(const std::string& text) {
   const auto location = RAFTKV_TRY(storage::Location::parse(text));
+  if (std::error_code ignored;
+      !location.is_remote() && std::filesystem::is_regular_file(text, ignored)) {
+    return make_error(ErrorCode::kRefused, text +
+                                               " is a file, not an archive or a data directory. To "
+                                               "load an RDB file, use raftkv-cli import");
+  }
   auto listing = location.list();
   if (!listing) return std::unexpected(listing.error());
   std::vector<storage::Location> places;

@@ -65,6 +65,10 @@ class BackupCommand : public CliCommand {
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
+    if (!follow_ && (snapshot_every_ || interval_ || reread_every_)) {
+      return report_usage_error(console, common,
+                                "--snapshot_every, --interval and --reread_every need --follow");
+    }
     const auto location = storage::Location::parse(to_);
     if (!location) return report_usage_error(console, common, "--to: " + location.error().text);
     if (is_in_data_directory(*location)) {

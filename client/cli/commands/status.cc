@@ -83,6 +83,11 @@ std::string summary(const ClusterStatus& status) {
   return text + "\n";
 }
 
+// To Raft a learner is a follower.
+std::string role_text(const NodeStatus& node) {
+  return node.member_state == "learner" ? "learner" : node.role;
+}
+
 std::string status_table(const ClusterStatus& status) {
   std::vector<std::vector<std::string>> rows = {{"node", "address", "role", "term", "leader",
                                                  "commit/applied/last", "lag", "snapshot_index",
@@ -92,7 +97,7 @@ std::string status_table(const ClusterStatus& status) {
     if (node.up()) {
       row.insert(
           row.end(),
-          {node.role, std::to_string(node.term), leader_name(node.leader_id),
+          {role_text(node), std::to_string(node.term), leader_name(node.leader_id),
            fmt::format("{}/{}/{}", node.commit_index, node.applied_index, node.last_index),
            lag_text(status, node), std::to_string(node.snapshot_index), std::to_string(node.keys)});
     } else {
@@ -113,8 +118,9 @@ std::string long_status_text(const ClusterStatus& status) {
       out += fmt::format(
           "  role: {}\n  term: {}\n  leader: {}\n  commit_index: {}\n  applied_index: {}\n"
           "  last_index: {}\n  lag: {}\n  snapshot_index: {}\n  keys: {}\n",
-          node.role, node.term, leader_name(node.leader_id), node.commit_index, node.applied_index,
-          node.last_index, lag_text(status, node), node.snapshot_index, node.keys);
+          role_text(node), node.term, leader_name(node.leader_id), node.commit_index,
+          node.applied_index, node.last_index, lag_text(status, node), node.snapshot_index,
+          node.keys);
       for (const auto& [field, value] : node.info.fields()) {
         if (field.starts_with("raft_") || field == "raftkv_version") {
           out += fmt::format("  {}: {}\n", field, value);

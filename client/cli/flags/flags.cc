@@ -109,7 +109,9 @@ void Flags::arguments(std::string_view name, std::vector<std::string>* values,
 
 void Flags::number(std::string_view name, int64_t* value, int64_t min, int64_t max,
                    std::string_view help) {
-  add_number(name, value, min, max, help).help += fmt::format(" (default: {})", *value);
+  Flag& flag = add_number(name, value, min, max, help);
+  // A value outside the range stands for a flag that was not given.
+  if (*value >= min && *value <= max) flag.help += fmt::format(" (default: {})", *value);
 }
 
 void Flags::required_number(std::string_view name, int64_t* value, int64_t min, int64_t max,

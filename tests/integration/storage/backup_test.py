@@ -318,6 +318,15 @@ class Restoring(Case):
         text = subprocess.run([CLI, "backup", "list", self.archive], capture_output=True, text=True).stdout
         self.assertIn(f"FLUSHDB of database 0: --before_index {self.flush}\n", text)
 
+    def test_a_mistaken_command_line_is_explained(self):
+        for args, code, text in (
+            (("backup", "list", self.segment / "below"), 1, "Check the location and the credentials"),
+            *((("backup", "--to", self.archive, flag, "1h"), 2, "need --follow") for flag in ("--snapshot_every", "--interval")),
+        ):
+            done = subprocess.run([CLI, *args], capture_output=True, text=True)
+            self.assertIn(text, done.stderr)
+            self.assertEqual(done.returncode, code)
+
     def put_last_entry(self, kind, payload, time_us=1 << 60):
         whole = self.segment.read_bytes()
         closed = (path for path in pathlib.Path(self.archive).glob("log-*") if path.suffix != ".open")
@@ -350,6 +359,7 @@ class Restoring(Case):
         self.assert_refused("has no archive, and is not a data directory", self.home)
         pathlib.Path(self.out).write_text("mine")
         self.assert_refused("is there already", self.archive)
+        self.assertIn("use raftkv-cli import", offline("backup", "list", self.out)["error"])
 
     def test_a_damaged_truncated_foreign_or_missing_file_is_refused(self):
         whole = self.segment.read_bytes()

@@ -110,6 +110,7 @@ TEST_F(DiagnosisTest, ANodeThatRunsIsNotToBeStarted) {
   EXPECT_THAT(finding.advice, StartsWith("Fix the network"));
   lose(2, "no answer in time", Connection::Failure::kNoAnswer);
   EXPECT_THAT(rules(), ElementsAre("hangs"));
+  EXPECT_EQ(diagnose(status)->findings.at(0).what, kSilent.what) << "it is said only once";
 }
 
 TEST_F(DiagnosisTest, ALearnerThatIsPartitionedIsNotToBeAddedAgain) {

@@ -91,11 +91,13 @@ TEST(Flags, HelpNamesEachWithItsDefault) {
   Values values;
   Flags flags;
   flags.required_text("key", &values.key, "the key");
-  flags.number("n", &values.n, 0, 1, "how many");
+  flags.number("n", &values.n, 0, 9, "how many");
+  flags.number("index", &values.n, 8, 9, "its initial value is not allowed");
   flags.toggle("json", &values.json, "as JSON");
   EXPECT_EQ(flags.help(),
             "  --key TEXT\n      the key (required)\n"
             "  --n N\n      how many (default: 7)\n"
+            "  --index N\n      its initial value is not allowed\n"
             "  --json\n      as JSON\n");
 }
 

@@ -554,6 +554,7 @@ TEST_F(FindingsOfThree, EachTroubleOfANodeHasARule) {
   };
   EXPECT_EQ(rule_of([](NodeReport& n2) { n2.disk_full = true; }), "disk-full");
   EXPECT_EQ(rule_of([](NodeReport& n2) { n2.free_bytes = 500 << 20; }), "disk-space");
+  EXPECT_THAT(only().what, HasSubstr("below the warning threshold of 1.00G"));
   EXPECT_EQ(rule_of([](NodeReport& n2) { n2.sync_minute_p99_us = 30'000; }), "disk-slow");
   EXPECT_EQ(rule_of([](NodeReport& n2) { n2.snapshot_error = "no room"; }), "snapshot");
   EXPECT_EQ(rule_of([](NodeReport& n2) {
