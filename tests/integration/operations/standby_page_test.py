@@ -105,6 +105,7 @@ class StandbyPage(unittest.TestCase):
         *_, doctor = blocks_of(PAGE, "Setting it up")
         summary = re.sub(r"n\d", r"n\\d", doctor.splitlines()[1])
         until(lambda: re.search(summary, " ".join(site.shell(site.voters[0], commands_in(doctor).rstrip() + " || true").split())), 20, summary, 0.2)
+        self.assertEqual(site.shell(site.voters[0], "raftkv-cli status\n").count(" learner "), 3)
         (switch,) = blocks_of(PAGE, "A planned switch")
         with Writer(site.cluster) as writer:
             writer.advance("confirmed", 10)
@@ -139,6 +140,15 @@ class StandbyPage(unittest.TestCase):
         site.shell(chosen, force)
         self.assertIn(self.history(), range(writer.confirmed, writer.acknowledged))
         self.assertEqual(site.cluster.call("SET", "after", "the loss"), "OK")
+
+
+class FailedSwitch(unittest.TestCase):
+    def test_no_voter_is_removed_after_a_step_has_failed(self):
+        (switch,) = blocks_of(PAGE, "A planned switch")
+        for failing in ("members promote --id 5", "transfer --to 4"):
+            cli = f'raftkv-cli() {{ echo "$*"; [ "$*" != "{failing}" ]; }}\n'
+            calls = subprocess.run(["bash", "-c", cli + switch], capture_output=True, text=True).stdout
+            self.assertEqual(calls.splitlines()[-1], failing)
 
 
 class StandbyOfShards(unittest.TestCase):
