@@ -60,6 +60,7 @@ Result<MigrationEvent> PsyncTasks::collect_answers() {
     if (start == Start::kForbidden)
       return MigrationEvent{MigrationEvent::Kind::kPsyncForbidden, feed.link.end()->reason};
     if (start == Start::kFailed) return interruption_of(feed);
+    feed.id = feed.link.position().id;
     ++(start == Start::kCopy ? answers.copies : answers.continuations);
     if (start == Start::kCopy && feed.link.position().offset == 0)
       advance_replication_offset(feed.shard.server);
@@ -102,7 +103,7 @@ Result<MigrationEvent> PsyncTasks::copy() {
   for (const Feed& feed : feeds_) {
     const ReplicationLink::Position position = feed.link.position();
     progress_.positions[feed.name] = {
-        .id = position.id, .offset = position.offset, .epoch = feed.shard.epoch};
+        .id = feed.id, .offset = position.offset, .epoch = feed.shard.epoch};
   }
   RAFTKV_TRY(migration_.end_copy());
   return MigrationEvent();
@@ -146,6 +147,9 @@ Result<MigrationEvent> PsyncTasks::follow() {
     for (Feed& feed : feeds_) {
       const bool ended = feed.link.end().has_value();
       RAFTKV_TRY(read_some(feed));
+      // The link goes on with a demoted primary, but only its successor knows the slots and epoch.
+      if (feed.shard.in_cluster && feed.link.position().id != feed.id)
+        return migration_.interrupt("a primary of the source has failed over");
       if (const std::string& cause = feed.applier->unreplayable(); !cause.empty())
         return new_copy_because(cause);
       const auto applied = RAFTKV_TRY(feed.applier->apply_some());
@@ -178,7 +182,7 @@ Result<> PsyncTasks::read_some(Feed& feed) {
   }
   // Store the current replication id: after a failover at the source, the new id is valid for the
   // earlier offsets, too. The new primary also has a new epoch.
-  progress_.positions[feed.name].id = feed.link.position().id;
+  progress_.positions[feed.name].id = feed.shard.in_cluster ? feed.id : feed.link.position().id;
   progress_.positions[feed.name].epoch = feed.shard.epoch;
   return {};
 }

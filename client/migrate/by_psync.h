@@ -33,6 +33,7 @@ class PsyncTasks {
     Shard& shard;
     std::string name;
     ReplicationLink link;
+    std::string id;  // the replication id in the first answer, to which `shard.epoch` belongs
     std::optional<StreamApplier> applier;
     uint64_t probe = 0;   // an offset that had been received at lag_probed_at_
     bool answers = true;  // the connection of `shard` is usable
