@@ -22,8 +22,7 @@ namespace raftkv::client {
 
 inline constexpr char kSlotsMovedError[] =
     "slots of the source have moved since the copy. raftkv-cli migrate copies all keys again; "
-    "restart it if it does not. "
-    "Then repeat this command";
+    "restart it if it does not. Then repeat this command";
 inline constexpr char kNoMigrationError[] = "no migration runs: the cluster is not in import mode";
 
 struct TargetLimits {

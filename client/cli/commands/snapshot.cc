@@ -207,11 +207,9 @@ class ExportCommand : public SnapshotCommandBase {
     const SnapshotInfo& info = outcome.snapshot.info;
     return fmt::format(
         "{} is incomplete: it has {} keys at snapshot_index={}, but lacks the log entries {} to {} "
-        "of n{}, which may "
-        "have acknowledged writes. The node can't apply them without a leader. The file was kept. "
-        "If the quorum is "
-        "permanently lost and the node still has its log, forcing a new cluster recovers these "
-        "entries (docs/operating/recovery.md)",
+        "of n{}, which may have acknowledged writes. The node can't apply them without a leader. "
+        "The file was kept. If the quorum is permanently lost and the node still has its log, "
+        "forcing a new cluster recovers these entries (docs/operating/recovery.md)",
         file, outcome.keys, info.index, info.index + 1, info.unconfirmed_log_end, info.node);
   }
 
