@@ -226,14 +226,14 @@ class Migrations(MigrationTestCase):
         self.assertEqual(theirs.pipeline([("REPLICAOF", "NO", "ONE"), ("INCR", "n")]), ["OK", 3])
 
     def test_keys_are_copied_again_if_the_source_cannot_continue(self):
+        self.cluster = self.enterContext(Cluster(1))  # without the flushes of setUp() in its events
         theirs = self.start_source("repl-backlog-size 16384\n")
         theirs.call("SET", "deleted meanwhile", 1)
         self.migrate().wait_following().kill()
         theirs.pipeline([("DEL", "deleted meanwhile"), *[("SET", "k", "x" * 50_000)] * 40])
-        flushes = self.cluster.run_cli("events").stdout.count("FLUSHALL")
         self.migrate().wait_for_text("copied again").wait_following()
         self.cut_over()
-        self.assertEqual(self.cluster.run_cli("events").stdout.count("FLUSHALL"), flushes, "migrate's own flush is reported")
+        self.assertNotIn("FLUSHALL", self.cluster.run_cli("events").stdout, "migrate's own flush is reported")
 
     def test_writes_that_are_larger_than_an_entry_arrive_in_slices(self):
         theirs = self.start_source()
