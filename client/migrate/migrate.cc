@@ -164,21 +164,30 @@ Result<> prepare_part(const MigratePlan& plan, MigrationPart& part, Shards* all)
   return progress.skip.functions ? Result<>() : copy_functions(shards, target);
 }
 
-// Waits until the source is back. For a Redis Cluster, asks each former primary in turn for the
-// current ones.
-Result<> reconnect(LiveMigration& migration, Shards& shards) {
+// Waits until the source is back, and its slots have not moved for `settling_time`. For a Redis
+// Cluster, asks each former primary in turn for the current ones.
+Result<> reconnect(LiveMigration& migration, Shards& shards, Clock::duration settling_time) {
+  const auto owns_same_slots = [](const Shard& one, const Shard& other) {
+    return one.slots == other.slots && one.epoch == other.epoch;
+  };
+  std::optional<Deadline> settled_at;
   for (size_t attempt = 0;; ++attempt) {
     RAFTKV_TRY(migration.commit());
     // Backoff: a source that is down refuses at once, so the retries would spin.
     std::this_thread::sleep_for(std::chrono::milliseconds(500));
     auto found = migration.target().own_sources(
         open_primaries(shards[attempt % shards.size()].server.options()));
-    if (found) {
-      shards = *std::move(found);
-      return migration.target().check_source_intact(shards, migration.progress());
+    if (!found) {
+      settled_at.reset();
+      migration.progress().trouble = found.error().text;
+      migration.reporter().warn(found.error().text);
+      continue;
     }
-    migration.progress().trouble = found.error().text;
-    migration.reporter().warn(found.error().text);
+    if (!settled_at || !std::ranges::equal(shards, *found, owns_same_slots))
+      settled_at = Clock::now() + settling_time;
+    shards = *std::move(found);
+    if (Clock::now() >= *settled_at)
+      return migration.target().check_source_intact(shards, migration.progress());
   }
 }
 
@@ -203,6 +212,7 @@ class MigrationLoop {
   static MigrationMachine::Copy copy_of(const Progress& progress) {
     using enum MigrationMachine::Copy;
     if (progress.following) return kComplete;
+    if (!progress.by_scan && !progress.positions.empty()) return kOutdated;
     return progress.keys_expected != 0 ? kPartial : kNone;
   }
 
@@ -223,7 +233,7 @@ class MigrationLoop {
       case kFollowing:
         return psync_->follow();
       case kDiscardingCopy:
-        RAFTKV_TRY(migration_.begin_copy(false, 0));
+        RAFTKV_TRY(migration_.mark_incomplete());
         RAFTKV_TRY(migration_.interrupt(machine_.reason()));
         return MigrationEvent();
       case kScanning:
@@ -234,7 +244,7 @@ class MigrationLoop {
       case kReconnecting:
         psync_.reset();
         scan_.reset();
-        RAFTKV_TRY(reconnect(migration_, shards_));
+        RAFTKV_TRY(reconnect(migration_, shards_, machine_.settling_time()));
         return MigrationEvent();
       case kEnded:
         break;

@@ -55,6 +55,11 @@ Result<> LiveMigration::begin_copy(bool by_scan, uint64_t keys_expected) {
   progress_.keys_copied = 0;
   progress_.keys_expected = keys_expected;
   reporter_.progress(progress_.text(), /*important=*/true);
+  return mark_incomplete();
+}
+
+Result<> LiveMigration::mark_incomplete() {
+  progress_.following = false;
   RAFTKV_TRY(commit());
   RAFTKV_TRY(acquire_import_token());
   send();  // starts the heartbeat, while the source prepares its RDB file

@@ -23,6 +23,8 @@ class LiveMigration {
   // Call this before the cluster's keys stop being a complete copy. It changes the token, so that a
   // cutover that has seen the complete copy fails.
   Result<> begin_copy(bool by_scan, uint64_t keys_expected);
+  // Makes a cutover refuse the copy, also one that is under way. The keys and positions stay.
+  Result<> mark_incomplete();
   Result<> end_copy();
 
   // Returns the command's index in the batch.

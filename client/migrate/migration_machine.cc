@@ -1,5 +1,7 @@
 #include "client/migrate/migration_machine.h"
 
+#include <algorithm>
+
 #include "base/check.h"
 
 namespace raftkv::client {
@@ -37,6 +39,12 @@ std::string MigrationMachine::step(const MigrationEvent& event) {
   die("unknown event of a migration");
 }
 
+std::chrono::seconds MigrationMachine::settling_time() const {
+  constexpr int kDoublingsMax = 6;
+  if (copy_ != Copy::kOutdated) return {};
+  return std::chrono::seconds(1 << std::clamp(discarded_copies_, 1, kDoublingsMax));
+}
+
 std::string MigrationMachine::on_done() {
   using enum MigrationState;
   switch (state_) {
@@ -52,7 +60,8 @@ std::string MigrationMachine::on_done() {
       enter(by_scan_ ? kFollowingNotifications : kFollowing);
       return "";
     case kDiscardingCopy:
-      copy_ = Copy::kNone;
+      copy_ = Copy::kOutdated;
+      ++discarded_copies_;
       return on_interruption(reason_);
     case kReconnecting:
       // Notifications have no position to resume from.
@@ -72,13 +81,14 @@ std::string MigrationMachine::on_answers(size_t copies, size_t continuations) {
     enter(kResuming);
     return "";
   }
-  if (!has_complete_copy()) {
+  if (copy_ < Copy::kOutdated) {
     enter(kCopying);
     return "";
   }
   // A new copy replaces all keys, so each primary must send one. The old copy stays until they have
   // arrived, because the source may die of its fork.
   enter(continuations != 0 ? kRequestingCopies : kAwaitingFiles);
+  if (copy_ == Copy::kOutdated) return "";
   return "the source can't continue where the migration has stopped, so all keys are copied again "
          "(a larger repl-backlog-size there bridges longer interruptions)";
 }

@@ -2,6 +2,7 @@
 // task. The caller performs it, and reports how it has ended to step().
 #pragma once
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -15,7 +16,7 @@ enum class MigrationState : uint8_t {
   kCopying,                 // replace all keys by those of the RDB files
   kResuming,                // announce that no copy is needed
   kFollowing,               // apply the replication streams
-  kDiscardingCopy,          // mark the copy as incomplete, so that no cutover takes it
+  kDiscardingCopy,          // mark the copy as outdated, so that no cutover takes it
   kScanning,                // copy all keys by SCAN
   kFollowingNotifications,  // copy the keys that keyspace notifications name
   kReconnecting,            // wait until the source is back, and find its primaries
@@ -42,7 +43,8 @@ struct MigrationEvent {
 class MigrationMachine {
  public:
   // What the cluster has of the source's keys.
-  enum class Copy : uint8_t { kNone, kPartial, kComplete };
+  // kOutdated: it was complete, but the streams can't be applied to it any more.
+  enum class Copy : uint8_t { kNone, kPartial, kOutdated, kComplete };
   // Each full copy makes the source fork, so the attempts in a row are limited.
   static constexpr int kFailedCopiesMax = 5;
 
@@ -54,6 +56,9 @@ class MigrationMachine {
 
   MigrationState state() const { return state_; }
   bool has_complete_copy() const { return copy_ == Copy::kComplete; }
+  // For how long the source's slots must stay in place before kReconnecting is done. A resharding
+  // would otherwise make all primaries fork again for each slot.
+  std::chrono::seconds settling_time() const;
   // Why the machine is in kDiscardingCopy or kEnded.
   const std::string& reason() const { return reason_; }
 
@@ -67,6 +72,7 @@ class MigrationMachine {
   Copy copy_;
   bool by_scan_ = false;
   int failed_copies_ = 0;
+  int discarded_copies_ = 0;
   std::string reason_;
 };
 

@@ -182,7 +182,8 @@ Result<std::string> Target::begin(const std::string& source, const std::string& 
 }
 
 Result<> Target::check_source_intact(const Shards& shards, const Progress& progress) {
-  if (!progress.following) return {};
+  // By PSYNC, only a complete or outdated copy has positions.
+  if (progress.positions.empty() || (progress.by_scan && !progress.following)) return {};
   const auto info = RAFTKV_TRY(keyspace());
   const uint64_t ours = key_count(info);
   // Slots may have moved, so a primary is recognized by its history, and not by its name.

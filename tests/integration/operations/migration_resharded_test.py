@@ -1,5 +1,8 @@
 """raftkv-cli migrate and compare, with a Redis Cluster that has traces of a resharding as the source."""
 
+import re
+import time
+
 from tests.chaos.migration import NO_PSYNC, checked, cli
 from tests.chaos.migration_resharded import Resharding, fix_as_advised
 from tests.harness.cluster import HOST, main, until
@@ -78,6 +81,9 @@ class Resharded(MigrationTestCase):
 
     def test_a_slot_that_was_taken_away_and_given_back_needs_a_new_copy(self):
         move = self.start_resharding("cluster-allow-replica-migration no\n")
+        # A primary without any keys would look as if it had lost its data.
+        tag = next(tag for tag in map(str, range(99)) if self.source.server_of(tag) is move.owner)
+        move.owner.pipeline([("SET", f"{{{tag}}}{i}", "stays") for i in range(10)])
         migrate = self.migrate().wait_following()
         self.force_slot("{b}", move.target)
         migrate.wait_for_text("slots of the source have moved")
@@ -153,6 +159,33 @@ class Resharded(MigrationTestCase):
         move.owner.pipeline([("FLUSHALL",), ("DEBUG", "CHANGE-REPL-ID")])  # as after a restart
         self.fails("may have lost its data", "migrate", "--from", self.source.address)
         self.assertEqual(self.ours.call("DBSIZE"), len(self.keys))
+
+    def test_an_outdated_copy_is_kept_if_a_primary_loses_its_data_during_a_resharding(self):
+        self.start_resharding()
+        migrate = self.migrate().wait_following()
+        move = Resharding(self.source, "{b}", self.source.server_of("{a}"))
+        victim = self.source.server_of("{c}")
+        move.run("some keys")
+        migrate.wait_for_text("is moving slot")
+        victim.pipeline([("FLUSHALL",), ("DEBUG", "CHANGE-REPL-ID")])  # as after a restart
+        move.run("both assigned")
+        until(lambda: migrate.process.poll() == 1, 30, "migrate gives up")
+        self.assertIn("may have lost its data", migrate.output())
+        self.assertEqual(self.ours.call("EXISTS", "{c}0"), 1)
+
+    def test_a_series_of_slot_moves_causes_few_copies(self):
+        self.start_resharding()
+        migrate = self.migrate().wait_following()
+        owner, target = (self.source.server_of(tag) for tag in ("{a}", "{b}"))
+        for tag in [tag for tag in map(str, range(300)) if self.source.server_of(tag) is owner][:40]:
+            move = Resharding(self.source, tag, target)
+            move.run("importing")
+            for server in (target, owner):
+                move.set_slot(server, "NODE", target)
+            time.sleep(0.2)  # the pace of the resharding
+        self.source.wait_agreed()
+        migrate.wait_for_text("follows the source", times=2)
+        self.assertLessEqual(int(re.search(rb"sync_full:(\d+)", owner.call("INFO"))[1]), 3)
 
     def test_a_dead_primary_without_slots_and_the_order_of_acl_rules_do_not_matter(self):
         spare = self.start_resharding().target

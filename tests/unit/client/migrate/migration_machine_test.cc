@@ -63,7 +63,19 @@ TEST(MigrationMachine, ACommandThatConcernsOtherPrimariesDiscardsTheCopyAtOnce) 
   EXPECT_EQ(path_of(machine, {answers(0, 2), kDone, kFlushed}).back(), kDiscardingCopy);
   EXPECT_EQ(machine.step(kDone), "FLUSHALL; connecting again");
   EXPECT_FALSE(machine.has_complete_copy());
-  EXPECT_EQ(path_of(machine, {kDone, answers(2, 0)}), (Path{kConnecting, kCopying}));
+  EXPECT_EQ(path_of(machine, {kDone, answers(2, 0), kDone}),
+            (Path{kConnecting, kAwaitingFiles, kCopying}));
+}
+
+TEST(MigrationMachine, EachDiscardedCopyDoublesTheWaitForTheSourceUpToALimit) {
+  MigrationMachine machine(Copy::kComplete);
+  path_of(machine, {answers(0, 2), kDone});
+  for (const int seconds : {2, 4, 8, 16, 32, 64, 64}) {
+    EXPECT_EQ(machine.settling_time().count(), 0);
+    EXPECT_EQ(path_of(machine, {kFlushed, kDone}).back(), kReconnecting);
+    EXPECT_EQ(machine.settling_time().count(), seconds);
+    EXPECT_EQ(path_of(machine, {kDone, answers(2, 0), kDone, kDone}).back(), kFollowing);
+  }
 }
 
 TEST(MigrationMachine, WithoutPsyncEachInterruptionNeedsAnotherScan) {
@@ -84,10 +96,10 @@ TEST(MigrationMachine, TheSourceIsNotMadeToForkForEver) {
 }
 
 TEST(MigrationMachine, OnlyFailedCopiesInARowCount) {
-  MigrationMachine machine(Copy::kNone);
+  MigrationMachine machine(Copy::kOutdated);
   for (int i = 0; i < 3 * MigrationMachine::kFailedCopiesMax; ++i) {
     ASSERT_EQ(path_of(machine, {kLost, kDone, answers(1, 0), kLost, kDone, answers(1, 0), kDone,
-                                kFlushed, kDone, kDone})
+                                kDone, kFlushed, kDone, kDone})
                   .back(),
               kConnecting);
   }
@@ -103,6 +115,7 @@ struct World {
   MigrationEvent perform(MigrationState state, bool faults) {
     const auto happens = [&](uint64_t one_in) { return faults && random.below(one_in) == 0; };
     if (state == kCopying || state == kScanning || state == kDiscardingCopy) complete = false;
+    if (state == kCopying || state == kScanning) had_all_keys = false;
     if (happens(100)) return {Kind::kFailed, "OOM"};
     const bool reads_source =
         state != kResuming && state != kDiscardingCopy && state != kReconnecting;
@@ -119,7 +132,7 @@ struct World {
         return kDone;
       case kCopying:
       case kScanning:
-        complete = true;
+        complete = had_all_keys = true;
         return kDone;
       case kFollowing:
         return kFlushed;
@@ -132,8 +145,9 @@ struct World {
 
   SplitMix random;
   bool complete = false;
-  size_t copies = 0;       // that the primaries send on the present links
-  bool has_files = false;  // all of those have arrived
+  bool had_all_keys = complete;  // the copy is complete or outdated
+  size_t copies = 0;             // that the primaries send on the present links
+  bool has_files = false;        // all of those have arrived
 };
 
 TEST(MigrationMachine, UnderRandomFaultsNoCopyIsLostOrMixedAndAfterwardsTheSourceIsFollowed) {
@@ -148,7 +162,7 @@ TEST(MigrationMachine, UnderRandomFaultsNoCopyIsLostOrMixedAndAfterwardsTheSourc
       const MigrationState state = machine.state();
       if (state == kCopying) {
         ASSERT_EQ(world.copies, 3U) << "the keys of a primary that continues would be flushed";
-        ASSERT_TRUE(!world.complete || world.has_files) << "the only copy would be at risk";
+        ASSERT_TRUE(!world.had_all_keys || world.has_files) << "the only copy would be at risk";
       }
       if (state == kFollowing || state == kFollowingNotifications) {
         ASSERT_TRUE(world.complete);
