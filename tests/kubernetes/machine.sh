@@ -83,7 +83,7 @@ start() {
   run etcd --data-dir /run/etcd
   run kube-apiserver --etcd-servers=http://127.0.0.1:2379 --cert-dir=certs --token-auth-file=tokens --advertise-address=$address \
     --service-cluster-ip-range=$services --service-account-key-file=accounts.key --service-account-signing-key-file=accounts.key \
-    --service-account-issuer=https://test --kubelet-preferred-address-types=InternalIP
+    --service-account-issuer=https://test --kubelet-preferred-address-types=InternalIP --min-request-timeout=20
   until kubectl get --raw /readyz >/dev/null 2>&1; do
     ((SECONDS < 300)) || { tail kube-apiserver.log && exit 1; }
     sleep 2
@@ -114,7 +114,8 @@ serve_names() {
   template+='{{.ip}} {{.hostname}}.{{$service}}.default.svc.cluster.local{{"\n"}}{{end}}{{end}}{{end}}{{end}}'
   : >hosts
   run dnsmasq -k -u root --no-resolv --no-hosts --addn-hosts="$work/hosts" --local=/#/ --pid-file
-  kubectl get endpoints --watch-only -o name | while read -r _; do
+  # The API server ends each watch after a while. Its timeout is short here, so that every test depends on this loop.
+  while :; do kubectl get endpoints --watch -o name || sleep 1; done | while read -r _; do
     kubectl get endpoints -o go-template="$template" >hosts.new && mv hosts.new hosts && kill -HUP $!
   done
 }
