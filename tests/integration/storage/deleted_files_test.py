@@ -8,7 +8,7 @@ import subprocess
 import unittest
 from pathlib import Path
 
-from tests.harness.cluster import ONE_LEADER, Cluster, main, until
+from tests.harness.cluster import ONE_LEADER, TIME_FACTOR, Cluster, main, until
 from tests.harness.pages import blocks_of
 from tests.harness.wire import ErrorReply
 
@@ -92,7 +92,7 @@ class DeletedFiles(unittest.TestCase):
             self.assertEqual(leader.terminate(), 0)
 
     def test_a_write_that_fails_because_of_the_loss_does_not_end_the_node(self):
-        with Cluster(1, ["--disk_stall_ms=1000"]) as cluster:
+        with Cluster(1, [f"--disk_stall_ms={int(1000 * TIME_FACTOR)}"]) as cluster:
             node = cluster.nodes[0]
             # This fills the memtable, so the next write makes RocksDB create a file.
             self.assertEqual(node.call("SET", "key", value := b"x" * (33 << 20), timeout=60), "OK")
