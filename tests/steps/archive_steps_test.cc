@@ -88,7 +88,9 @@ Result<> write_archive(const std::string& directory) {
   return location.remove(std::vector<std::string>{"old.damaged"});
 }
 
-// The tests below run this in a process of its own. Like a backup, it tries again after a failure.
+// Not a test of its own: the tests below run it as a child process, with a fault at one step. It is
+// "disabled" to hide it from a run of all tests, and skips if no parent has given it a directory.
+// Like a backup, it tries again after a failure.
 TEST(ArchiveStepsChild, DISABLED_DiesAtAStep) {
   const char* directory = std::getenv(test::kChildDirectory);
   if (directory == nullptr) GTEST_SKIP() << "not started as a child";
