@@ -8,12 +8,13 @@ import shutil
 import signal
 import sys
 
-from scripts.bench import containers, cost, disk, features, hit_rate, round_trips, shards, snapshot, table, waits
+from scripts.bench import containers, cost, disk, features, hit_rate, instructions, round_trips, shards, snapshot, table, waits
 from tests.harness.cluster import BUILD_DIR
 
 COMMANDS = {
     "table": table.run,
     "cost": cost.run,
+    "instructions": instructions.run,
     "types": containers.speed,
     "memory": containers.memory,
     "proxy": features.proxy,
@@ -81,6 +82,8 @@ OPTIONS = {
     "round_trip_ms": (positive(int), "MS", "between two nodes; an even number"),
     "scale": (positive(float), "FACTOR", "0.1 makes the data ten times smaller"),
     "value_bytes": (positive(int), "N", "the size of a value"),
+    "requests": (positive(int), "N", "how many requests are counted for each row; a pipeline is one request"),
+    "profiles": (str, "FOLDER", "also save the profile of each row, for callgrind_annotate"),
     "reads": (positive(int), "N", "how many reads each server gets"),
     "writes": (positive(int), "N", "how many writes the cluster gets"),
 }

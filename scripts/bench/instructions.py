@@ -1,0 +1,110 @@
+"""The instructions of the leader's main thread for one command, counted by callgrind."""
+
+import contextlib
+import os
+import re
+import shutil
+import subprocess
+import time
+from pathlib import Path
+
+from scripts.bench.load import GET, SET, Load, chosen
+from scripts.bench.report import machine, print_header, print_row
+from scripts.bench.servers import BenchNode, RaftKV, check_replies, connect, fill_strings
+from tests.harness.cluster import SERVER, until
+from tests.harness.wire import encode
+
+LOADS = {
+    "GET c1": Load(GET, 1),
+    "SET c1": Load(SET, 1),
+    "GET c1 P16": Load(GET, 1, 16),
+    "SET c1 P16": Load(SET, 1, 16),
+}
+KEYS = 1000
+# Heartbeats are rare, so that they hardly count. The other limits keep a slow leader in office.
+FLAGS = ("--heartbeat_ms=1000", "--election_timeout_ms=5000", "--disk_stall_ms=60000")
+IDLE_S = 2  # a multiple of the periods of the heartbeats and of the server's sampling
+WARM_UP_REQUESTS = 50
+
+
+class CountedNode(BenchNode):
+    """Runs under callgrind."""
+
+    def arguments(self):
+        options = ("--tool=callgrind", "--separate-threads=yes", "--instr-atstart=no", f"--callgrind-out-file={self.home}/profile")
+        return ["valgrind", *options, f"--vgdb-prefix={self.home}/vgdb", self.cluster.launcher[-1], *super().arguments()[2:]]
+
+    def callgrind(self, *command):
+        subprocess.run(["vgdb", f"--vgdb-prefix={self.home}/vgdb", *command], check=True, capture_output=True, timeout=120)
+
+    def count(self, work):
+        """Returns the main thread's instructions during work(), the seconds, and the profile."""
+        self.callgrind("zero")
+        began = time.monotonic()
+        work()
+        seconds = time.monotonic() - began
+        self.callgrind("dump")
+        (path,) = Path(self.home).glob("profile.*-01")
+        profile = path.read_bytes()
+        path.unlink()
+        return int(re.search(rb"^totals: (\d+)", profile, re.MULTILINE)[1]), seconds, profile
+
+
+@contextlib.contextmanager
+def counted_leader(program, flags):
+    cluster = RaftKV(3, [*FLAGS, *flags], program)
+    leader = cluster.nodes[0] = CountedNode(cluster, 1, cluster.nodes[0].port, cluster.nodes[0].home)
+    cluster.start_s = 180
+    with cluster:
+
+        def leads():
+            cluster.call("RAFT.TRANSFER", leader.id, seconds=60)
+            return cluster.wait_leader(60) is leader
+
+        until(leads, 120, f"{leader} leads")
+        fill_strings(cluster, KEYS)
+        leader.callgrind("instrumentation", "on")
+        yield leader
+
+
+def send(connection, load, requests):
+    for request in range(requests):
+        keys = (f"{(request * load.pipeline + n) % KEYS:012}" for n in range(load.pipeline))
+        connection.send_raw(b"".join(encode(*(word.replace("__rand_int__", key) for word in load.command)) for key in keys))
+        check_replies([connection.read() for _ in range(load.pipeline)], load.pipeline)
+
+
+def measure(program, flags, loads, requests):
+    """Yields for each load its name, the instructions for a command, the periodic ones that were subtracted, and the profile."""
+    with counted_leader(program, flags) as leader, connect(leader.cluster) as connection:
+        for load in loads.values():
+            send(connection, load, WARM_UP_REQUESTS)
+        idle, idle_s, _ = leader.count(lambda: time.sleep(IDLE_S))
+        for name, load in loads.items():
+            send(connection, load, WARM_UP_REQUESTS)
+            total, seconds, profile = leader.count(lambda: send(connection, load, requests))
+            periodic, commands = idle / idle_s * seconds, requests * load.pipeline
+            yield name, (total - periodic) / commands, periodic / commands, profile
+
+
+def run(flags, loads="", requests=500, baseline=None, profiles=None):
+    """The instructions of the leader's main thread for a command, outside the kernel. Needs valgrind.
+
+    One client sends to three nodes, of which the leader runs under callgrind. Unlike a time, this count hardly depends on
+    the load of the machine: heartbeats are made rare, and what the idle leader executes in the same time is subtracted
+    ("periodic"). It still varies by a few percent, because events that arrive together share a turn of the loop."""
+    if not shutil.which("valgrind"):
+        raise SystemExit("valgrind is not installed")
+    selected = chosen(LOADS, loads)
+    rows = {name: [] for name in selected}
+    for program, own_flags, suffix in [(SERVER, flags, "")] + [(baseline, [], ".baseline")] * bool(baseline):
+        for name, instructions, periodic, profile in measure(program, own_flags, selected, requests):
+            rows[name].append((instructions, periodic))
+            if profiles:
+                os.makedirs(profiles, exist_ok=True)
+                Path(profiles, name.replace(" ", "_") + suffix).write_bytes(profile)
+    print(f"{machine()}; {requests} requests; instructions for a command.")
+    print_header("", "main thread", "periodic", *(("baseline", "to baseline") if baseline else ()))
+    for name, ((ours, periodic), *others) in rows.items():
+        compared = (cell for theirs, _ in others for cell in (f"{theirs:,.0f}", f"{ours / theirs:.3f}"))
+        print_row(name, f"{ours:,.0f}", f"{periodic:,.0f}", *compared)
