@@ -1,6 +1,5 @@
 """The instructions of the leader's main thread for one command, counted by callgrind."""
 
-import contextlib
 import os
 import re
 import shutil
@@ -22,7 +21,7 @@ LOADS = {
 }
 KEYS = 1000
 # Heartbeats are rare, so that they hardly count. The other limits keep a slow leader in office.
-FLAGS = ("--heartbeat_ms=1000", "--election_timeout_ms=5000", "--disk_stall_ms=60000")
+FLAGS = ("--heartbeat_ms=1000", "--election_timeout_ms=10000", "--disk_stall_ms=60000")
 IDLE_S = 2  # a multiple of the periods of the heartbeats and of the server's sampling
 WARM_UP_REQUESTS = 50
 
@@ -50,21 +49,25 @@ class CountedNode(BenchNode):
         return int(re.search(rb"^totals: (\d+)", profile, re.MULTILINE)[1]), seconds, profile
 
 
-@contextlib.contextmanager
-def counted_leader(program, flags):
-    cluster = RaftKV(3, [*FLAGS, *flags], program)
-    leader = cluster.nodes[0] = CountedNode(cluster, 1, cluster.nodes[0].port, cluster.nodes[0].home)
-    cluster.start_s = 180
-    with cluster:
+class CountedCluster(RaftKV):
+    """Its first node runs under callgrind, and leads."""
 
+    def __init__(self, program, flags):
+        super().__init__(3, [*FLAGS, *flags], program)
+        self.leader = self.nodes[0] = CountedNode(self, 1, self.nodes[0].port, self.nodes[0].home)
+        self.start_s = 180
+
+    def start(self):
         def leads():
-            cluster.call("RAFT.TRANSFER", leader.id, seconds=60)
-            return cluster.wait_leader(60) is leader
+            self.call("RAFT.TRANSFER", self.leader.id, seconds=60)
+            return self.wait_leader(60) is self.leader
 
-        until(leads, 120, f"{leader} leads")
-        fill_strings(cluster, KEYS)
-        leader.callgrind("instrumentation", "on")
-        yield leader
+        super().start()
+        self.leader.callgrind("instrumentation", "on")  # stalls the node, so it comes before the transfer
+        until(leads, 180, f"{self.leader} leads")
+
+    def port(self):
+        return self.leader.port
 
 
 def send(connection, load, requests):
@@ -76,13 +79,14 @@ def send(connection, load, requests):
 
 def measure(program, flags, loads, requests):
     """Yields for each load its name, the instructions for a command, the periodic ones that were subtracted, and the profile."""
-    with counted_leader(program, flags) as leader, connect(leader.cluster) as connection:
+    with CountedCluster(program, flags) as cluster, connect(cluster) as connection:
+        fill_strings(cluster, KEYS)
         for load in loads.values():
             send(connection, load, WARM_UP_REQUESTS)
-        idle, idle_s, _ = leader.count(lambda: time.sleep(IDLE_S))
+        idle, idle_s, _ = cluster.leader.count(lambda: time.sleep(IDLE_S))
         for name, load in loads.items():
             send(connection, load, WARM_UP_REQUESTS)
-            total, seconds, profile = leader.count(lambda: send(connection, load, requests))
+            total, seconds, profile = cluster.leader.count(lambda: send(connection, load, requests))
             periodic, commands = idle / idle_s * seconds, requests * load.pipeline
             yield name, (total - periodic) / commands, periodic / commands, profile
 
