@@ -63,10 +63,24 @@ def cli(pod, *words):
     return run("kubectl", "exec", pod, "--", "raftkv-cli", *words, check=False)
 
 
+def delete_pods(*arguments):
+    """Waits until the pods are gone. kubectl's own wait may never end if a StatefulSet has replaced one of them."""
+
+    def identities():
+        pods = json.loads(run("kubectl", "get", "pods", "-o", "json"))["items"]
+        return {(f"pod/{pod['metadata']['name']}", pod["metadata"]["uid"]) for pod in pods}
+
+    before = identities()
+    names = run("kubectl", "delete", "pod", "--wait=false", "-o", "name", *arguments).split()
+    deleted = {(name, uid) for name, uid in before if name in names}
+    assert deleted, f"no pod matches {arguments}"
+    until(lambda: not deleted & identities(), 2 * PATIENCE_S, f"{names} are deleted", pause=0.5)
+
+
 def delete_with_volumes(*numbers):
     """As if their machines were lost: the pods get no time to wait for each other."""
     run("kubectl", "delete", "--wait=false", "pvc", *(f"data-raftkv-{number}" for number in numbers))
-    run("kubectl", "delete", "--grace-period=1", "pod", *(f"raftkv-{number}" for number in numbers))
+    delete_pods("--grace-period=1", *(f"raftkv-{number}" for number in numbers))
 
 
 def keep_down(pod):
@@ -317,11 +331,11 @@ class Operation(ChartTest):
 
     def test_lost_pods_and_scaling(self):
         leader = next(name for name, member in until(self.members, PATIENCE_S, "members").items() if member["leader"])
-        run("kubectl", "delete", "pod", leader)
+        delete_pods(leader)
         self.check("the leader's pod deleted")
         delete_with_volumes(0)
         self.check("a pod deleted with its volume")
-        run("kubectl", "delete", "pod", "--selector", NODES)
+        delete_pods("--selector", NODES)
         self.check("all pods deleted")
         for replicas in (5, 3, 5, 3):
             upgrade(f"replicas={replicas}")
@@ -344,7 +358,7 @@ class Operation(ChartTest):
         upgrade('image.tag="2"', "settings.maxclients=5000", "leaderPriorities=[10, 90]")
         until(lambda: run("kubectl", "logs", "raftkv-2").count("the quorum needs it") >= 3, PATIENCE_S, "the pod waits", pause=2)
         self.assertEqual(self.writer.call("SET", "still", "served"), "OK")
-        run("kubectl", "delete", "pod", "raftkv-0")
+        delete_pods("raftkv-0")
         self.check("a rolling upgrade that began with a pod down")
         until(lambda: (self.members() or {}).get("raftkv-1", {}).get("leader"), PATIENCE_S, "the preferred pod leads", pause=2)
 
@@ -399,7 +413,7 @@ class Recovery(ChartTest):
         self.assertIn("can't be asked", self.follow_page("Go on with one node", {"--set ": "--set auth.user=nobody,"}, check=False))
         self.pause_until_replicated()
         delete_with_volumes(0, 1)
-        run("kubectl", "delete", "pod", "raftkv-2", "--grace-period=1")  # it forgets which of its entries are committed
+        delete_pods("raftkv-2", "--grace-period=1")  # it forgets which of its entries are committed
         self.check_nobody_serves("force_new_cluster")
         until(lambda: self.info(2), PATIENCE_S, "the survivor answers", pause=1)
         wrong_pod = self.follow_page("Go on with one node", {"survivor=raftkv-2": "survivor=raftkv-0"}, check=False)
@@ -408,7 +422,7 @@ class Recovery(ChartTest):
         self.check("a lost quorum")
 
         recovered = self.info(2)["raft_cluster_id"]
-        run("kubectl", "delete", "pod", "raftkv-2")
+        delete_pods("raftkv-2")
         self.check("the survivor restarted with the same values")
         self.assertEqual(self.info(2)["raft_cluster_id"], recovered)
         self.verify_backup()
@@ -422,7 +436,7 @@ class Recovery(ChartTest):
         self.follow_page("Go on with one node", {" --wait": ""})
         until(lambda: self.info(2).get("raft_cluster_id", old) != old, PATIENCE_S, "the survivor is a new cluster", pause=1)
         self.writer.wanted.set()
-        run("kubectl", "delete", "pod", "raftkv-0", "raftkv-1")
+        delete_pods("raftkv-0", "raftkv-1")
         self.check("a quorum of old volumes came back")
         for pod in ("raftkv-0", "raftkv-1"):
             self.assertIn(old, run("kubectl", "exec", pod, "--", "grep", "-am1", "cluster_id", "/data/raftkv/removed-1/IDENTITY"))
