@@ -63,16 +63,22 @@ Progress& Leader::peer(NodeId id) {
 
 bool Leader::tick() {
   served_from_disk_.clear();
-  if (core_.now >= quorum_deadline() || core_.disk_stalled()) return false;
+  if (core_.now >= quorum_deadline_ || core_.disk_stalled()) return false;
   if (!transfer_.tick()) return false;
   if (core_.now >= next_heartbeat_) {
     next_heartbeat_ = core_.now + core_.options.heartbeat_us;
     send_heartbeats();
   }
+  if (core_.now >= late_round_deadline()) send_round_to_other_voters();
   return true;
 }
 
-MonotonicUs Leader::quorum_deadline() const {
+void Leader::record_reply(Progress& peer) {
+  peer.heard(core_.now);
+  quorum_deadline_ = compute_quorum_deadline();
+}
+
+MonotonicUs Leader::compute_quorum_deadline() const {
   if (core_.config().is_sole_voter(core_.self())) return kNever;
   const MonotonicUs heard = majority_reached(core_.config(), [&](NodeId voter) {
     return voter == core_.self() ? core_.now : peer(voter).last_heard();
@@ -83,12 +89,12 @@ MonotonicUs Leader::quorum_deadline() const {
 MonotonicUs Leader::next_deadline() const {
   // A follower that has used its quota of disk reads gets the next batch after the next tick.
   const bool has_more_to_read = std::ranges::any_of(peers_, [this](const Progress& peer) {
-    return !needs_compacted_entries(peer, core_.log) && peer.wants_append(core_.log.last_index()) &&
-           used_disk_quota(peer);
+    return used_disk_quota(peer) && !needs_compacted_entries(peer, core_.log) &&
+           peer.wants_append(core_.log.last_index());
   });
   if (has_more_to_read) return core_.now;
-  return std::min(
-      {next_heartbeat_, quorum_deadline(), core_.disk_stall_deadline(), transfer_.deadline()});
+  return std::min({next_heartbeat_, late_round_deadline(), quorum_deadline_,
+                   core_.disk_stall_deadline(), transfer_.deadline()});
 }
 
 // --- replication -------------------------------------------------------------------------------
@@ -115,14 +121,16 @@ void Leader::append(EntryKind kind, Payload payload, uint64_t time_us) {
 }
 
 void Leader::send_pending() {
-  if (reads_.wants_round() && (!lease_valid() || lease_needs_renewal())) start_round();
+  if (reads_.wants_round() && (!lease_valid() || lease_needs_renewal())) {
+    start_round(Recipients::kReadQuorum);
+  }
   for (Progress& peer : peers_) send_appends(peer);
 }
 
 // A silent follower gets no snapshot, and neither does a removed member.
 bool Leader::wants_snapshot(const Progress& peer) const {
   return needs_compacted_entries(peer, core_.log) && peer.mode() != Progress::Mode::kSnapshot &&
-         peer.active(core_.now, core_.options) && !departing(peer.id());
+         peer.active(core_.now, core_.options) && peer.standing() != Standing::kRemoved;
 }
 
 void Leader::take_snapshot_requests(std::vector<SnapshotRequest>& requests) {
@@ -154,12 +162,12 @@ void Leader::send_appends(Progress& peer) {
 // Entries for a follower that is far behind are read from the disk: one batch between two ticks, so
 // that a turn stays short.
 bool Leader::used_disk_quota(const Progress& peer) const {
-  return reads_disk(peer, core_.log) &&
-         std::ranges::find(served_from_disk_, peer.id()) != served_from_disk_.end();
+  return std::ranges::find(served_from_disk_, peer.id()) != served_from_disk_.end() &&
+         reads_disk(peer, core_.log);
 }
 
 bool Leader::may_send(const Progress& peer) const {
-  return !needs_compacted_entries(peer, core_.log) && peer.wants_append(core_.log.last_index()) &&
+  return peer.wants_append(core_.log.last_index()) && !needs_compacted_entries(peer, core_.log) &&
          !used_disk_quota(peer);
 }
 
@@ -174,7 +182,9 @@ void Leader::send_append(Progress& peer, Index last) {
   }
   size_t bytes = 0;
   for (const Entry& entry : append.entries) bytes += entry.bytes();
-  peer.append_sent(append.prev_index + append.entries.size(), bytes);
+  const Index end = append.prev_index + append.entries.size();
+  peer.append_sent(end, bytes);
+  peer.commit_sent(std::min(append.commit, end));
   core_.send(peer.id(), core_.term(), std::move(append));
 }
 
@@ -187,7 +197,7 @@ void Leader::on_append_reply(const Message& message, const AppendReply& reply) {
     core_.messages_ignored++;
     return;
   }
-  peer.heard(core_.now);
+  record_reply(peer);
   if (!reply.accepted) {
     // Skips our entries above the hint's term: the follower can't have them up to its hint.
     //
@@ -240,17 +250,43 @@ void Leader::send_heartbeats() {
   drop_removed_peers();
 }
 
-void Leader::start_round() {
-  const uint64_t round = reads_.start_round(core_.now, core_.commit());
+void Leader::start_round(Recipients recipients) {
+  reads_.start_round(core_.now, core_.commit());
   round_started_at_ = core_.now;
+  round_is_partial_ = recipients == Recipients::kReadQuorum;
   for (Progress& peer : peers_) {
-    peer.heartbeat_sent(round);
-    core_.send(peer.id(), core_.term(),
-               Heartbeat{.commit = std::min(core_.commit(), peer.match()),
-                         .round = round,
-                         .lease_us = lease_us_});
+    // Any follower is told of a new commit, because its subscribers and readers wait for that.
+    if (!round_is_partial_ || peer.in_read_quorum() || peer.sent_commit() < commit_for(peer))
+      send_heartbeat(peer);
   }
   update_rounds();
+}
+
+Index Leader::commit_for(const Progress& peer) const {
+  return std::min(core_.commit(), peer.match());
+}
+
+void Leader::send_heartbeat(Progress& peer) {
+  const uint64_t round = reads_.last_started_round();
+  peer.heartbeat_sent(round);
+  peer.commit_sent(commit_for(peer));
+  core_.send(peer.id(), core_.term(),
+             Heartbeat{.commit = commit_for(peer), .round = round, .lease_us = lease_us_});
+}
+
+MonotonicUs Leader::late_round_deadline() const {
+  const std::optional<MonotonicUs> since = reads_.unanswered_since();
+  return round_is_partial_ && since ? *since + core_.options.late_round_us : kNever;
+}
+
+// Starts no new round, which would count against the limit of rounds in flight. Between distant
+// nodes every round is late.
+void Leader::send_round_to_other_voters() {
+  round_is_partial_ = false;
+  for (Progress& peer : peers_) {
+    if (peer.sent_round() < reads_.last_started_round() && peer.standing() == Standing::kVoter)
+      send_heartbeat(peer);
+  }
 }
 
 void Leader::on_heartbeat_reply(const Message& message, const HeartbeatReply& reply) {
@@ -260,20 +296,28 @@ void Leader::on_heartbeat_reply(const Message& message, const HeartbeatReply& re
   }
   Progress* const peer = find(message.from);
   if (peer == nullptr) return;
-  peer->heard(core_.now);
+  record_reply(*peer);
   if (reply.shorter_lease_us != 0) lease_us_ = std::min(lease_us_, reply.shorter_lease_us);
   const bool same_disk = peer->heartbeat_answered(reply.round, reply.last_index);
   // A removed member that reports a shorter log than it had acknowledged is a new node that reuses
   // the id, and may be waiting to be added. Stops replicating to it.
-  if (!same_disk && departing(message.from)) forget(message.from);
+  if (!same_disk && peer->standing() == Standing::kRemoved) forget(message.from);
   update_rounds();
   drop_removed_peers();
 }
 
 void Leader::update_rounds() {
-  reads_.round_answered(majority_reached(core_.config(), [&](NodeId voter) {
+  const uint64_t answered = majority_reached(core_.config(), [&](NodeId voter) {
     return voter == core_.self() ? reads_.last_started_round() : peer(voter).answered_round();
-  }));
+  });
+  if (answered > reads_.last_answered_round()) {
+    reads_.round_answered(answered);
+    // The regular heartbeats go to all followers, so the read quorum follows the fastest ones.
+    for (Progress& peer : peers_) {
+      peer.set_in_read_quorum(peer.answered_round() >= answered &&
+                              peer.standing() == Standing::kVoter);
+    }
+  }
   transfer_.on_round_answered(reads_.last_answered_round(), peers_);
 }
 
@@ -319,22 +363,19 @@ bool Leader::has_ready() const {
 
 // --- queries -----------------------------------------------------------------------------------
 
-std::vector<PeerStatus> Leader::peer_status() const {
-  std::vector<PeerStatus> status;
-  status.reserve(peers_.size());
+void Leader::append_peer_status(std::vector<PeerStatus>& status) const {
   for (const Progress& peer : peers_) {
-    if (departing(peer.id())) continue;
+    if (peer.standing() == Standing::kRemoved) continue;
     status.push_back({.id = peer.id(),
                       .match = peer.match(),
                       .next = peer.next(),
-                      .learner = !core_.config().is_voter(peer.id()),
+                      .learner = peer.standing() == Standing::kLearner,
                       .snapshotting = peer.mode() == Progress::Mode::kSnapshot,
                       .active = peer.active(core_.now, core_.options),
                       .silent_us = core_.now - peer.last_heard(),
                       .round = peer.answered_round(),
                       .inflight_messages = peer.inflight_messages()});
   }
-  return status;
 }
 
 std::string Leader::check_invariants() const {
@@ -346,6 +387,7 @@ std::string Leader::check_invariants() const {
     return "the leader's log lacks the entry that opened its term";
   }
   if (core_.log.last_term() != core_.term()) return "the leader's log ends in another term";
+  if (quorum_deadline_ != compute_quorum_deadline()) return "the deadline of check-quorum is stale";
   if (auto broken = check_membership_invariants(); !broken.empty()) return broken;
   return reads_.check_invariants();
 }

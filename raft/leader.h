@@ -50,10 +50,12 @@ class Leader {
 
   bool lease_valid() const;
   NodeId transfer_target() const { return transfer_.target(); }
-  std::vector<PeerStatus> peer_status() const;
+  void append_peer_status(std::vector<PeerStatus>& status) const;
   std::string check_invariants() const;
 
  private:
+  using Standing = Progress::Standing;
+
   // A removed member still gets the log until it has learned of its removal. The leader stops after
   // this many election timeouts even if it has not.
   static constexpr uint64_t kDepartureTimeouts = 10;
@@ -68,7 +70,6 @@ class Leader {
   Progress* find(NodeId id);
   Progress& peer(NodeId id);  // aborts unless knows(id)
   const Progress& peer(NodeId id) const;
-  bool departing(NodeId id) const;
   // Stops sending to a removed member.
   void forget(NodeId id);
   void append(EntryKind kind, Payload payload, uint64_t time_us);
@@ -85,10 +86,18 @@ class Leader {
   bool used_disk_quota(const Progress& peer) const;
   void send_append(Progress& peer, Index last);
   void send_heartbeats();
-  void start_round();
+  enum class Recipients : uint8_t { kAll, kReadQuorum };
+  void start_round(Recipients recipients = Recipients::kAll);
+  // The commit index as far as the follower is known to have the log.
+  Index commit_for(const Progress& peer) const;
+  void send_heartbeat(Progress& peer);
+  // When the newest round must go to the voters outside of the read quorum.
+  MonotonicUs late_round_deadline() const;
+  void send_round_to_other_voters();
   void update_rounds();
   bool lease_needs_renewal() const;
-  MonotonicUs quorum_deadline() const;
+  void record_reply(Progress& peer);
+  MonotonicUs compute_quorum_deadline() const;
   std::string check_membership_invariants() const;
 
   Core& core_;
@@ -99,6 +108,9 @@ class Leader {
   Index noop_index_;  // this term's no-op; until it is committed, the commit index may be too low
   Reads reads_;
   MonotonicUs round_started_at_ = 0;
+  bool round_is_partial_ = false;  // the newest round has gone only to the read quorum
+  // Each tick needs this, but only a reply or a new membership changes it.
+  MonotonicUs quorum_deadline_ = kNever;
   uint64_t lease_us_;  // Options::lease_us, or the least that a follower has promised in this term
   MonotonicUs next_heartbeat_;
   LeadershipTransfer transfer_;

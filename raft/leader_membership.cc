@@ -35,16 +35,20 @@ void Leader::update_peers() {
   for (NodeId id : config.members()) {
     // A removed member's id was added again. It may belong to another node now, with an empty disk,
     // so the old node's progress must not be used.
-    if (departing(id)) forget(id);
+    if (knows(id) && peer(id).standing() == Standing::kRemoved) forget(id);
     if (id != core_.self() && !knows(id)) {
       peers_.emplace_back(id, core_.log.last_index() + 1, core_.options, core_.now);
     }
   }
-  for (const Progress& peer : peers_) {
-    if (!config.is_member(peer.id()) && !departing(peer.id())) {
+  for (Progress& peer : peers_) {
+    if (config.is_member(peer.id())) {
+      peer.set_standing(config.is_voter(peer.id()) ? Standing::kVoter : Standing::kLearner);
+    } else if (peer.standing() != Standing::kRemoved) {
+      peer.set_standing(Standing::kRemoved);
       departures_.push_back({.id = peer.id(), .index = index});
     }
   }
+  quorum_deadline_ = compute_quorum_deadline();
   next_heartbeat_ =
       peers_.empty() ? kNever : std::min(next_heartbeat_, core_.now + core_.options.heartbeat_us);
 }
@@ -60,17 +64,13 @@ void Leader::advance_membership() {
   }
 }
 
-bool Leader::departing(NodeId id) const {
-  return std::any_of(departures_.begin(), departures_.end(),
-                     [id](const Departure& d) { return d.id == id; });
-}
-
 void Leader::forget(NodeId id) {
   std::erase_if(peers_, [id](const Progress& peer) { return peer.id() == id; });
   std::erase_if(departures_, [id](const Departure& d) { return d.id == id; });
 }
 
 void Leader::drop_removed_peers() {
+  if (departures_.empty()) return;
   const auto is_over = [&](Departure& d) {
     if (core_.commit() < d.index) return false;
     if (d.deadline == kNever) {
@@ -89,11 +89,12 @@ void Leader::drop_removed_peers() {
 
 std::string Leader::check_membership_invariants() const {
   for (NodeId id : core_.config().members()) {
-    if (id != core_.self() && (!knows(id) || departing(id))) return "a member does not get the log";
+    if (id != core_.self() && !knows(id)) return "a member does not get the log";
   }
   for (const Progress& peer : peers_) {
-    if (!core_.config().is_member(peer.id()) && !departing(peer.id())) {
-      return "follower " + std::to_string(peer.id()) + " is not a member";
+    if (core_.config().is_member(peer.id()) == (peer.standing() == Standing::kRemoved) ||
+        core_.config().is_voter(peer.id()) != (peer.standing() == Standing::kVoter)) {
+      return "the standing of follower " + std::to_string(peer.id()) + " is stale";
     }
   }
   if (transfer_.target() != 0 && !core_.config().stays_voter(transfer_.target())) {

@@ -402,6 +402,9 @@ Index Node::commit_index() const {
 Index Node::last_index() const {
   return impl_->core.log.last_index();
 }
+Index Node::durable_index() const {
+  return impl_->core.disk.durable_index();
+}
 uint64_t Node::last_time_us() const {
   return impl_->core.log.last_time_us();
 }
@@ -424,30 +427,36 @@ bool Node::lease_valid() const {
 }
 
 Status Node::status() const {
-  const Core& core = impl_->core;
-  Status status{.id = core.self(),
-                .role = core.role,
-                .term = core.term(),
-                .leader = core.leader,
-                .vote = core.hard.vote,
-                .commit = core.commit(),
-                .applied = core.applied,
-                .durable = core.disk.durable_index(),
-                .last = core.log.last_index(),
-                .last_term = core.log.last_term(),
-                .first = core.log.first_index(),
-                .snapshot_index = core.snapshot().index,
-                .repairing = core.repairing(),
-                .rolled_back = core.rolled_back,
-                .awaits_successor = core.leader == 0 && core.now < core.successor_due,
-                .elections_started = core.elections_started,
-                .leader_changes = core.leader_changes,
-                .messages_ignored = core.messages_ignored};
-  if (impl_->leadership) {
-    status.transfer_target = impl_->leadership->transfer_target();
-    status.peers = impl_->leadership->peer_status();
-  }
+  Status status;
+  copy_status(status);
   return status;
+}
+
+void Node::copy_status(Status& status) const {
+  const Core& core = impl_->core;
+  status = {.id = core.self(),
+            .role = core.role,
+            .term = core.term(),
+            .leader = core.leader,
+            .vote = core.hard.vote,
+            .commit = core.commit(),
+            .applied = core.applied,
+            .durable = core.disk.durable_index(),
+            .last = core.log.last_index(),
+            .last_term = core.log.last_term(),
+            .first = core.log.first_index(),
+            .snapshot_index = core.snapshot().index,
+            .repairing = core.repairing(),
+            .rolled_back = core.rolled_back,
+            .awaits_successor = core.leader == 0 && core.now < core.successor_due,
+            .elections_started = core.elections_started,
+            .leader_changes = core.leader_changes,
+            .messages_ignored = core.messages_ignored,
+            .peers = std::move(status.peers)};
+  status.peers.clear();
+  if (!impl_->leadership) return;
+  status.transfer_target = impl_->leadership->transfer_target();
+  impl_->leadership->append_peer_status(status.peers);
 }
 
 std::string Node::check_invariants() const {

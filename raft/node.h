@@ -50,6 +50,9 @@ struct Options {
   // node waits which has forgotten its promise in a restart. A follower with a shorter timeout
   // shortens the lease.
   uint64_t lease_us = 0;
+  // A round of heartbeats for reads goes only to the quorum that answered the last round first. If
+  // it is not confirmed within this time, the other voters get it, too.
+  uint64_t late_round_us = 2'000;
 
   // Flow control, for each follower: limits for the Appends in flight.
   size_t inflight_messages_max = 256;
@@ -298,6 +301,7 @@ class Node {
   bool is_leader() const { return role() == Role::kLeader; }
   Index commit_index() const;
   Index last_index() const;
+  Index durable_index() const;
   // The time of the last entry in the log, committed or not.
   uint64_t last_time_us() const;
   Index first_index() const;     // of the log; last_index() + 1 if it is empty
@@ -316,6 +320,8 @@ class Node {
   // Whether a read may be answered now without asking other nodes.
   bool lease_valid() const;
   Status status() const;
+  // The same without an allocation, for a caller that keeps a copy.
+  void copy_status(Status& status) const;
 
   // The first broken invariant (raft/invariants.h); empty if there is none. For tests and the
   // simulator.

@@ -94,6 +94,7 @@ void Progress::retry_snapshot(Index first_index) {
 }
 
 void Progress::heartbeat_sent(uint64_t round) {
+  sent_round_ = round;
   if (answered_round_ < checked_heartbeat_round_) return;
   checked_heartbeat_round_ = round;
   last_sent_at_heartbeat_ = next_ - 1;

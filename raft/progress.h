@@ -27,10 +27,14 @@ namespace raftkv::raft {
 class Progress {
  public:
   enum class Mode : uint8_t { kProbe, kReplicate, kSnapshot };
+  // In the membership that is in force. A removed member gets the log until it knows of that.
+  enum class Standing : uint8_t { kVoter, kLearner, kRemoved };
 
   Progress(NodeId id, Index next, const Options& options, MonotonicUs now);
 
   NodeId id() const { return id_; }
+  Standing standing() const { return standing_; }
+  void set_standing(Standing standing) { standing_ = standing; }
   Mode mode() const { return mode_; }
   // The follower's log agrees with ours up to here, and is durable up to here.
   Index match() const { return match_; }
@@ -62,13 +66,21 @@ class Progress {
   // The follower has got the entries in another way, so the snapshot is not needed.
   void cancel_snapshot() { probe_from(match_ + 1); }
 
+  // The commit index that the follower learns from the last Append or heartbeat.
+  void commit_sent(Index commit) { sent_commit_ = commit; }
+  Index sent_commit() const { return sent_commit_; }
+
   // A heartbeat of this round was sent.
   void heartbeat_sent(uint64_t round);
   // The follower answered this round, and its log ends at `last_index`. False if it had
   // acknowledged more before the heartbeat was sent: then its disk has lost entries, and nothing
   // counts as acknowledged.
   bool heartbeat_answered(uint64_t round, Index last_index);
+  uint64_t sent_round() const { return sent_round_; }
   uint64_t answered_round() const { return answered_round_; }
+  // Whether the follower gets the rounds for reads at once (Options::late_round_us).
+  bool in_read_quorum() const { return in_read_quorum_; }
+  void set_in_read_quorum(bool member) { in_read_quorum_ = member; }
 
   // Call this once a heartbeat interval. True if entries that were sent before the last interval
   // are still not acknowledged: then send an empty Append at next() - 1.
@@ -94,6 +106,7 @@ class Progress {
   void forget_inflight();
 
   NodeId id_;
+  Standing standing_ = Standing::kLearner;
   Mode mode_ = Mode::kProbe;
   bool probe_outstanding_ = false;
   bool snapshot_failed_ = false;
@@ -109,6 +122,9 @@ class Progress {
   size_t inflight_head_ = 0;
   size_t inflight_count_ = 0;
 
+  bool in_read_quorum_ = true;
+  Index sent_commit_ = 0;
+  uint64_t sent_round_ = 0;
   uint64_t answered_round_ = 0;
   // To detect lost entries: the round of one tracked heartbeat, and the last index sent and the
   // match index at the time when that heartbeat left.

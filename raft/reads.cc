@@ -29,7 +29,7 @@ void Reads::add_remote(RemoteRead read, Index last) {
   open_batch_.log_end_at_last_read = last;
 }
 
-uint64_t Reads::start_round(MonotonicUs now, Index commit) {
+void Reads::start_round(MonotonicUs now, Index commit) {
   last_started_round_++;
   if (!open_batch_.empty()) {
     // The commit index may have grown since the reads were registered. A later one is as good.
@@ -39,7 +39,6 @@ uint64_t Reads::start_round(MonotonicUs now, Index commit) {
   }
   unanswered_.push_back({last_started_round_, now});
   if (unanswered_.size() > kRememberedRoundsMax) unanswered_.pop_front();
-  return last_started_round_;
 }
 
 bool Reads::wants_round() const {

@@ -37,8 +37,8 @@ class Reads {
   // reply to it covers the earlier ones.
   void add_remote(RemoteRead read, Index last);
 
-  // Starts a round, which covers all reads so far, and returns its number.
-  uint64_t start_round(MonotonicUs now, Index commit);
+  // Starts a round, which covers all reads so far.
+  void start_round(MonotonicUs now, Index commit);
   bool empty() const { return open_batch_.empty() && waiting_.empty(); }
   // True if there are reads that no round covers, and another round may start.
   bool wants_round() const;
@@ -56,6 +56,10 @@ class Reads {
   std::optional<GrantedBatch> take_granted(Index commit, bool lease_valid);
   bool has_grants(Index commit, bool lease_valid) const;
 
+  // When the oldest round that no majority has answered was sent.
+  std::optional<MonotonicUs> unanswered_since() const {
+    return unanswered_.empty() ? std::nullopt : std::optional(unanswered_.front().sent_at);
+  }
   // When the newest round that a majority has answered was sent; 0 if there is none.
   MonotonicUs confirmed_at() const { return confirmed_at_; }
 

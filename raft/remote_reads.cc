@@ -15,7 +15,8 @@ RemoteReads::RemoteReads(Core& core)
                        2) {}
 
 void RemoteReads::drop_if_leader_changed() {
-  if (core_.role == Role::kFollower && leader_ == core_.leader && term_ == core_.term()) return;
+  if (role_ == core_.role && leader_ == core_.leader && term_ == core_.term()) return;
+  role_ = core_.role;
   leader_ = core_.leader;
   term_ = core_.term();
   unsent_request_ = {};
@@ -49,6 +50,11 @@ void RemoteReads::on_reply(const Message& message, const ReadReply& reply) {
     grants_.push_back({request->first, request->last, reply.index});
   }
   outstanding_.erase(outstanding_.begin(), end);
+  // The read index is committed, and this follower may get no heartbeat that says so for a while.
+  // Its log is the leader's up to any entry of the leader's term (Raft paper 5.3).
+  const Index index = std::min(reply.index, core_.log.last_index());
+  if (!reply.refused && index > core_.commit() && core_.log.matches(index, term_))
+    core_.commit_to(index);
 }
 
 void RemoteReads::take_grants(std::vector<ReadGrant>& grants) {

@@ -43,6 +43,7 @@ class RemoteReads {
   Request unsent_request_;
   std::deque<Request> outstanding_;  // oldest first
   std::vector<ReadGrant> grants_;
+  Role role_ = Role::kFollower;
   NodeId leader_ = 0;
   Term term_ = 0;
 };

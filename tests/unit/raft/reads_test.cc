@@ -7,6 +7,7 @@
 namespace raftkv::raft::test {
 namespace {
 
+using testing::ElementsAre;
 using testing::IsEmpty;
 using testing::SizeIs;
 
@@ -225,6 +226,107 @@ TEST_F(Read, OnAnIsolatedLeaderIsNotGranted) {
   const uint64_t read = cluster[leader].read();
   cluster.run(10 * kTimeout);
   EXPECT_FALSE(cluster[leader].granted(read));
+}
+
+// --- the read quorum ---------------------------------------------------------------------------
+
+class ReadQuorum : public Read {
+ protected:
+  static inline const uint64_t kLate = Options{}.late_round_us;
+
+  struct Round {
+    uint64_t number = 0;
+    std::vector<NodeId> recipients;
+  };
+  static Round take_round(Host& host) {
+    Round round;
+    for (const Message& message : host.take_sent()) {
+      if (const auto* heartbeat = std::get_if<Heartbeat>(&message.body)) {
+        round.number = heartbeat->round;
+        round.recipients.push_back(message.to);
+      }
+    }
+    return round;
+  }
+  // The followers answer the next regular heartbeat in this order.
+  static void answer_heartbeat(Host& host, const std::vector<NodeId>& order) {
+    host.advance(kHeartbeat);
+    const uint64_t round = take_round(host).number;
+    for (const NodeId id : order) answer(host, id, round);
+  }
+};
+
+TEST_F(ReadQuorum, IsTheFollowerThatAnsweredTheLastHeartbeatFirst) {
+  Host host = leader();
+  for (const NodeId first : {3, 2}) {
+    answer_heartbeat(host, {first, 5 - first});
+    for (int i = 0; i < 3; ++i) {
+      const uint64_t read = host.read();
+      const Round round = take_round(host);
+      EXPECT_THAT(round.recipients, ElementsAre(first));
+      answer(host, first, round.number);
+      EXPECT_TRUE(host.granted(read));
+    }
+    EXPECT_EQ(host->next_deadline(), host.now() + kHeartbeat) << "no round is late";
+  }
+}
+
+TEST_F(ReadQuorum, ASilentFollowerDelaysOnlyOneRound) {
+  Host host = leader();
+  answer_heartbeat(host, {3, 2});
+  const uint64_t read = host.read();
+  const uint64_t number = take_round(host).number;
+  EXPECT_EQ(host->next_deadline(), host.now() + kLate);
+  host.advance(kLate);
+  const Round late = take_round(host);
+  EXPECT_EQ(late.number, number);
+  EXPECT_THAT(late.recipients, ElementsAre(2));
+  EXPECT_GT(host->next_deadline(), host.now() + kLate) << "the round is repeated only once";
+  answer(host, 2, number);
+  EXPECT_TRUE(host.granted(read));
+  host.read();
+  EXPECT_THAT(take_round(host).recipients, ElementsAre(2));
+}
+
+TEST_F(ReadQuorum, ASecondRoundDoesNotPostponeTheDeadlineOfTheFirst) {
+  Host host = leader();
+  answer_heartbeat(host, {3, 2});
+  const uint64_t first = host.read();
+  host.advance(kLate - 1);
+  const uint64_t second = host.read();
+  host.take_sent();
+  host.advance(1);
+  answer(host, 2, last_round(host));
+  EXPECT_TRUE(host.granted(first));
+  EXPECT_TRUE(host.granted(second));
+}
+
+TEST_F(ReadQuorum, TheOtherFollowersGetOneRoundAfterACommit) {
+  Host host = leader();
+  answer_heartbeat(host, {3, 2});
+  ASSERT_TRUE(host.propose("a"));
+  for (NodeId id : {2, 3}) host.hears(id, 1, AppendReply{.accepted = true, .match = 2});
+  host.read();
+  const Round round = take_round(host);
+  EXPECT_THAT(round.recipients, ElementsAre(2, 3));
+  answer(host, 3, round.number);
+  host.read();
+  EXPECT_THAT(take_round(host).recipients, ElementsAre(3));
+}
+
+TEST_F(ReadQuorum, HasTwoOfFourFollowersAndNoLearner) {
+  Options options = options_for(1, {1, 2, 3, 4, 5});
+  options.bootstrap = members({1, 2, 3, 4, 5}, {6});
+  Host host(options, kStart);
+  host.advance_to_deadline();
+  for (NodeId id : {2, 3}) host.hears(id, 1, VoteReply{.pre = true, .granted = true});
+  for (NodeId id : {2, 3}) host.hears(id, 1, VoteReply{.pre = false, .granted = true});
+  for (NodeId id : {2, 3}) host.hears(id, 1, AppendReply{.accepted = true, .match = 1});
+  answer_heartbeat(host, {6, 5, 3, 2, 4});
+  host.read();
+  EXPECT_THAT(take_round(host).recipients, ElementsAre(3, 5));
+  host.advance(kLate);
+  EXPECT_THAT(take_round(host).recipients, ElementsAre(2, 4));
 }
 
 // --- leases ------------------------------------------------------------------------------------

@@ -42,6 +42,25 @@ TEST(FollowerRead, OfOneTurnShareAQuestion) {
   EXPECT_EQ(host.grants()[0].index, 7U);
 }
 
+// A follower outside of the read quorum would otherwise wait for the next regular heartbeat.
+TEST(FollowerRead, TheReplyCommitsTheEntriesOfTheLeadersTerm) {
+  Host host = follower();
+  host.hears(2, 1, append(1, 1, {1, 1}));
+  host.take_sent();
+  host.hears(2, 1, ReadReply{.number = ask(host).question, .index = 2});
+  EXPECT_EQ(host->commit_index(), 2U);
+  host.hears(2, 1, ReadReply{.number = ask(host).question, .index = 9});
+  EXPECT_EQ(host->commit_index(), 3U);
+}
+
+TEST(FollowerRead, TheReplyCommitsNoEntryOfAnEarlierTerm) {
+  Host host = follower();
+  host.hears(3, 2, Heartbeat{.round = 1});
+  host.take_sent();
+  host.hears(3, 2, ReadReply{.number = ask(host).question, .index = 1});
+  EXPECT_EQ(host->commit_index(), 0U) << "the new leader may have another entry there";
+}
+
 TEST(FollowerRead, NeedsAKnownLeader) {
   Host host(options_for(1, kThree), kStart);
   EXPECT_EQ(host->read_from_leader(), 0U);
