@@ -302,6 +302,8 @@ Context Context::self_signed() {
   // stronger than the key exchange.
   auto made = make({}, {.protocols = "TLSv1.3", .ciphersuites = "TLS_AES_128_GCM_SHA256"});
   RAFTKV_CHECK(made.has_value(), "OpenSSL has TLS 1.3");
+  // Nodes have few connections, which are rarely idle. So these keep their buffers.
+  SSL_CTX_clear_mode(made->context_.get(), SSL_MODE_RELEASE_BUFFERS);
   const Key key(EVP_PKEY_Q_keygen(nullptr, nullptr, "EC", "P-256"));
   const Certificate certificate(X509_new());
   X509* const own = certificate.get();

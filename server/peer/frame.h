@@ -28,7 +28,7 @@ enum class FrameType : uint8_t {
   kHello = 1,    // the first frame of a dialler
   kWelcome = 2,  // the acceptor's answer, or
   kRefusal = 3,  // why the acceptor refuses the dialler
-  kRaft = 4,     // one message (raft/codec.h), dialler to acceptor
+  kRaft = 4,     // one message (raft/codec.h)
   kPing = 5,     // eight bytes, dialler to acceptor
   kPong = 6,     // the same eight bytes back
   // A connection for a snapshot (server/peer/snapshot/snapshot_frames.h):

@@ -108,8 +108,8 @@ void FrameStream::send(FrameType type, std::string_view payload) {
   pending_bytes_ += kFrameHeaderBytes + payload.size();
 }
 
-void FrameStream::flush() {
-  if (!sending_.empty() || is_closing() || pending_bytes_ == 0) return;
+void FrameStream::write_pending() {
+  if (!sending_.empty() || is_closing()) return;
   std::vector<ByteStream::Piece> pieces;
   pieces.reserve(pending_.size());
   for (const std::string& chunk : pending_) pieces.push_back(ByteStream::piece(chunk));

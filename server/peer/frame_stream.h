@@ -71,7 +71,9 @@ class FrameStream final : private ByteStream::Owner {
     pending_bytes_ += chunk.size() - begin;
     return true;
   }
-  void flush();
+  void flush() {
+    if (pending_bytes_ != 0) write_pending();
+  }
 
   void close(std::string reason);
   // Sends what is queued, shuts down the sending side, and closes once the other side has closed
@@ -118,6 +120,7 @@ class FrameStream final : private ByteStream::Owner {
   void start_reading();
   void finish_ending();
   std::string& open_chunk();
+  void write_pending();
   void recycle();
 
   uv_loop_t* loop_;

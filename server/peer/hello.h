@@ -15,9 +15,9 @@ namespace raftkv::server {
 
 // The versions of the peer protocol that this program speaks after the handshake. The handshake
 // itself has tagged fields (server/peer/tagged_fields.h), so that any two releases can exchange a
-// hello. Versions before 8 were never released.
-inline constexpr uint32_t kPeerProtocolLowest = 8;
-inline constexpr uint32_t kPeerProtocolVersion = 8;
+// hello. Versions before 9 were never released.
+inline constexpr uint32_t kPeerProtocolLowest = 9;
+inline constexpr uint32_t kPeerProtocolVersion = 9;
 
 // The largest payload of a frame during the handshake.
 inline constexpr size_t kHandshakeBytesMax = 4608;

@@ -4,7 +4,6 @@
 
 #include <utility>
 
-#include "raft/codec.h"
 #include "server/peer/fault.h"
 #include "server/peer/founding.h"
 
@@ -29,10 +28,10 @@ void Inbound::accept(ListeningSocket& listener) {
 Result<> Inbound::on_frame(const Frame& frame) {
   if (!is_established()) return on_handshake_frame(frame);
   if (snapshot_ != nullptr) return snapshot_->on_frame(frame);
-  if (frame.type == FrameType::kRaft) return deliver(frame.payload);
+  if (frame.type == FrameType::kRaft) return owner_.message(peer_id(), frame.payload);
   if (frame.type == FrameType::kPing && frame.payload.size() == kPingBytes) {
     stream_.send(FrameType::kPong, frame.payload);
-    // Flushes at once, not at the end of the turn: nothing else is sent on this connection.
+    // Flushes at once, so that the round trip does not include this node's turn.
     stream_.flush();
     return {};
   }
@@ -144,18 +143,6 @@ void Inbound::refuse(const PeerError& reason) {
 void Inbound::refuse_without_reason(const std::string& reason) {
   stream_.send(FrameType::kRefusal, "");
   stream_.close_after_sending(reason, kHandshakeBytesMax);
-}
-
-Result<> Inbound::deliver(std::string_view payload) {
-  auto message = raft::decode_message(payload);
-  if (!message) return fault("a message that can't be read: " + message.error().text);
-  if (message->from != peer_id() || message->to != registry_.self_id()) {
-    return fault(
-        fmt::format("a message from node {} to node {} on a connection from node {} to node {}",
-                    message->from, message->to, peer_id(), registry_.self_id()));
-  }
-  owner_.message(std::move(*message));
-  return {};
 }
 
 void Inbound::on_part_of_frame() {

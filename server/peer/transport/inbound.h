@@ -12,7 +12,6 @@
 #include <string_view>
 
 #include "base/error.h"
-#include "raft/types.h"
 #include "server/peer/frame_stream.h"
 #include "server/peer/handshake.h"
 #include "server/peer/peer_options.h"
@@ -39,7 +38,8 @@ class InboundOwner {
   // connection is no longer ours.
   virtual Result<> validate_proxy() = 0;
   virtual void proxy(OpenSocket socket, PeerProcess from) = 0;
-  virtual void message(raft::Message message) = 0;
+  // An encoded message of the member `peer_id`. An error closes the connection.
+  virtual Result<> message(uint64_t peer_id, std::string_view encoded) = 0;
   // A part of a message of the member `peer_id` came in.
   virtual void part_of_message(uint64_t peer_id) = 0;
   // The last call: the connection may be deleted.
@@ -56,6 +56,7 @@ class Inbound final : public FrameStream::Owner {
   // Closes the connection if the handshake or the next ping is overdue.
   void check_silence();
 
+  FrameStream& stream() { return stream_; }
   bool is_closing() const { return stream_.is_closing(); }
   bool is_established() const { return hello_.node_id != 0; }
   uint64_t peer_id() const { return hello_.node_id; }  // 0 before the handshake is over
@@ -65,7 +66,6 @@ class Inbound final : public FrameStream::Owner {
   // join request. It then closes without is_established(), but was not refused.
   bool was_served() const { return served_; }
   uint64_t opened_ms() const { return opened_ms_; }
-  uint64_t received_bytes() const { return stream_.received_total(); }
   const std::string& remote() const { return remote_; }
   uint64_t source() const { return source_; }  // see source_of()
 
@@ -82,7 +82,6 @@ class Inbound final : public FrameStream::Owner {
   void answer(std::string_view join_request);
   void refuse(const PeerError& reason);
   void refuse_without_reason(const std::string& reason);
-  Result<> deliver(std::string_view payload);
 
   uv_loop_t* loop_;
   const PeerOptions& options_;

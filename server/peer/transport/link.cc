@@ -14,14 +14,14 @@
 
 namespace raftkv::server {
 Link::Link(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& registry, Dialer& dialer,
-           const Member& peer, std::mt19937_64& random, std::function<void()> on_port_closed)
+           const Member& peer, std::mt19937_64& random, Callbacks callbacks)
     : loop_(loop),
       options_(options),
       registry_(registry),
       dialer_(dialer),
       peer_(peer),
       random_(random),
-      on_port_closed_(std::move(on_port_closed)) {}
+      callbacks_(std::move(callbacks)) {}
 
 Link::~Link() {
   RAFTKV_CHECK(!timer_open_ && stream_ == nullptr, "a link ends by stop()");
@@ -104,7 +104,7 @@ void Link::dial() {
 void Link::dialled(const Dialer::Outcome& result) {
   if (!result) {
     on_connection_lost(result.error());
-    if (result.error().is_port_closed()) on_port_closed_();
+    if (result.error().is_port_closed()) callbacks_.on_port_closed();
     return;
   }
   state_ = State::kEstablished;
@@ -122,6 +122,7 @@ void Link::dialled(const Dialer::Outcome& result) {
 // --- the conversation -------------------------------------------------------------------------
 
 Result<> Link::on_frame(const Frame& frame) {
+  if (frame.type == FrameType::kRaft) return callbacks_.on_message(welcome_, frame.payload);
   if (frame.type == FrameType::kPong) return pong(frame.payload);
   return fault(
       fmt::format("it sent a frame of type {} out of place", static_cast<unsigned>(frame.type)));
@@ -166,23 +167,24 @@ Result<> Link::pong(std::string_view payload) {
   return {};
 }
 
-void Link::send(const raft::Message& message) {
+void Link::send(const raft::Message& message, FrameStream* return_path) {
   if (!connected()) {
     ++dropped_messages_;
     return;
   }
   const uint64_t now_ms = uv_now(loop_);
-  if (stream_->unsent_bytes() >= options_.queue_bytes_max) {
+  FrameStream& stream = return_path != nullptr ? *return_path : *stream_;
+  if (stream.unsent_bytes() >= options_.queue_bytes_max) {
     ++dropped_messages_;
     if (drop_log_throttle_.should_log("queue", now_ms)) {
-      LOG(WARNING) << name() << ": messages are dropped, " << stream_->unsent_bytes()
+      LOG(WARNING) << name() << ": messages are dropped, " << stream.unsent_bytes()
                    << " bytes wait to be sent" << drop_log_throttle_.suffix();
     }
     return;
   }
   const bool fits =
-      stream_->send_encoded(FrameType::kRaft, options_.frame_bytes_max,
-                            [&](std::string& out) { raft::encode_message(message, out); });
+      stream.send_encoded(FrameType::kRaft, options_.frame_bytes_max,
+                          [&](std::string& out) { raft::encode_message(message, out); });
   if (fits) return;
   ++dropped_messages_;
   if (drop_log_throttle_.should_log("size", now_ms)) {
@@ -216,7 +218,6 @@ void Link::drop(const std::string& reason) {
 }
 
 void Link::on_closed(const std::string& reason) {
-  closed_sent_bytes_ += stream_->sent_total();
   stream_.reset();
   if (state_ == State::kDraining) {
     state_ = State::kStopped;
@@ -248,10 +249,6 @@ void Link::wait_before_dialling() {
   std::uniform_int_distribution<uint64_t> jitter(delay_ms_ / 2, delay_ms_);
   set_timer(jitter(random_));
   delay_ms_ = std::min(std::max<uint64_t>(1, delay_ms_) * 2, options_.reconnect_max_ms);
-}
-
-uint64_t Link::sent_bytes() const {
-  return closed_sent_bytes_ + (stream_ == nullptr ? 0 : stream_->sent_total());
 }
 
 std::string Link::name() const {

@@ -23,10 +23,17 @@ namespace raftkv::server {
 
 class Link final : public FrameStream::Owner {
  public:
-  // The references must outlive the link. `on_port_closed` is called from the loop after each
-  // attempt that fails with PeerError::is_port_closed().
+  struct Callbacks {
+    // After each attempt that fails with PeerError::is_port_closed().
+    std::function<void()> on_port_closed;
+    // An encoded message has come back from the process that sent `welcome`. An error closes the
+    // connection.
+    std::function<Result<>(const Hello& welcome, std::string_view message)> on_message;
+  };
+
+  // The references must outlive the link.
   Link(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& registry, Dialer& dialer,
-       const Member& peer, std::mt19937_64& random, std::function<void()> on_port_closed);
+       const Member& peer, std::mt19937_64& random, Callbacks callbacks);
   ~Link() override;
   Link(const Link&) = delete;
   Link& operator=(const Link&) = delete;
@@ -38,8 +45,9 @@ class Link final : public FrameStream::Owner {
   // stop() ends that early. Then only the `stopped` of stop() is called.
   void drain(std::function<void()> stopped);
 
-  // Queues the message, or drops it if there is no connection or the queue is full.
-  void send(const raft::Message& message);
+  // Queues the message, or drops it if there is no connection or the queue is full. With a
+  // `return_path`, which is the peer's connection to this node, the message is queued there.
+  void send(const raft::Message& message, FrameStream* return_path);
   void flush();
   // After a change of members: checks again whether the connected node is the right one.
   void revalidate();
@@ -57,7 +65,6 @@ class Link final : public FrameStream::Owner {
   sockaddr_storage remote_end() const { return stream_->remote_end(); }
   uint64_t established_ms() const { return established_ms_; }
   uint64_t queued_bytes() const { return connected() ? stream_->unsent_bytes() : 0; }
-  uint64_t sent_bytes() const;
   uint64_t dropped_messages() const { return dropped_messages_; }
   uint64_t round_trip_us() const { return round_trip_us_; }
   // None while it is connected, and before the first attempt has ended.
@@ -97,7 +104,7 @@ class Link final : public FrameStream::Owner {
   Dialer& dialer_;
   const Member peer_;
   std::mt19937_64& random_;
-  const std::function<void()> on_port_closed_;
+  const Callbacks callbacks_;
 
   State state_ = State::kWaiting;
   uv_timer_t timer_{};  // by state: the redial delay, ping interval or drain timeout
@@ -120,7 +127,6 @@ class Link final : public FrameStream::Owner {
       0;                        // stream bytes up to ping_end_offset_ that the kernel has taken
   uint64_t ping_since_ms_ = 0;  // when the ping was queued or sent_toward_ping_end_ last grew
 
-  uint64_t closed_sent_bytes_ = 0;  // by earlier connections
   uint64_t dropped_messages_ = 0;
   uint64_t round_trip_us_ = 0;
   PeerError last_error_;

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <utility>
+#include <variant>
 
 #include "base/check.h"
 #include "server/net/sockets.h"
@@ -16,6 +17,14 @@ namespace {
 // The limit for accepted connections before their handshake, so that they can't use up the
 // descriptors.
 constexpr size_t kUnauthenticatedMax = 128;
+
+// True for the frequent messages of a follower. They are small, so the leader's link needs no
+// higher limit for frames than its handshake has.
+bool is_for_leader(const raft::Message& message) {
+  return std::holds_alternative<raft::AppendReply>(message.body) ||
+         std::holds_alternative<raft::HeartbeatReply>(message.body) ||
+         std::holds_alternative<raft::ReadRequest>(message.body);
+}
 
 PeerRegistry::Options registry_options(const PeerOptions& options) {
   Member self = options.self;
@@ -149,7 +158,10 @@ void PeerTransport::Impl::accept(int status) {
 void PeerTransport::Impl::send(const raft::Message& message) {
   if (founding_) return;
   const auto contact = contacts_.find(message.to);
-  if (contact != contacts_.end()) contact->second.in_use().send(message);
+  if (contact == contacts_.end()) return;
+  Inbound* const inbound = contact->second.inbound;
+  const bool returns = is_for_leader(message) && inbound != nullptr && !inbound->is_closing();
+  contact->second.in_use().send(message, returns ? &inbound->stream() : nullptr);
 }
 
 void PeerTransport::Impl::flush() {
@@ -160,6 +172,7 @@ void PeerTransport::Impl::flush() {
   for (auto& [id, contact] : contacts_) {
     contact.link->flush();
     if (contact.earlier != nullptr) contact.earlier->flush();
+    if (contact.inbound != nullptr) contact.inbound->stream().flush();
   }
   snapshots_.flush();
 }
@@ -197,8 +210,6 @@ std::vector<PeerLinkStatus> PeerTransport::Impl::status() const {
     PeerLinkStatus status{.id = id,
                           .connected = link.connected(),
                           .queued_bytes = link.queued_bytes(),
-                          .sent_bytes = link.sent_bytes(),
-                          .received_bytes = contact.closed_received_bytes,
                           .dropped_messages = link.dropped_messages(),
                           .round_trip_us = link.round_trip_us(),
                           .last_error = link.last_error(),
@@ -206,7 +217,6 @@ std::vector<PeerLinkStatus> PeerTransport::Impl::status() const {
                           .awaited = registry_.awaits(id),
                           .age_ms = uv_now(loop_) - link.established_ms()};
     if (contact.inbound != nullptr) {
-      status.received_bytes += contact.inbound->received_bytes();
       status.inbound_age_ms = uv_now(loop_) - contact.inbound->opened_ms();
     }
     all.push_back(std::move(status));

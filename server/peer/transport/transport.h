@@ -1,5 +1,6 @@
 // The transport for Raft messages, over TCP. Each node dials every other one and sends its own
-// messages on the connection it dialled; answers come back on the one the other side dialled.
+// messages on the connection it dialled. Only a follower's part in replication and reads goes back
+// on the leader's connection, so that TCP needs no separate packets for its acknowledgements.
 //
 // The members may change while it runs. The connection to a removed member stays for a moment,
 // because the message that commits the removal needs a reply. A node that is not a member is
@@ -35,8 +36,6 @@ struct PeerLinkStatus {
   uint64_t id = 0;
   bool connected = false;     // our link to it passed the handshake
   uint64_t queued_bytes = 0;  // not yet taken by the kernel
-  uint64_t sent_bytes = 0;
-  uint64_t received_bytes = 0;
   uint64_t dropped_messages = 0;
   uint64_t round_trip_us = 0;  // smoothed, 0 if not measured
   PeerError last_error;        // why the link is down, none while it is up

@@ -71,8 +71,7 @@ class PeerTransport::Impl final : public InboundOwner {
     // Since when `link` has been dialling its address without an answer. Set by the next check(),
     // not at the dial, because the loop's clock stands still while the node starts.
     std::optional<uint64_t> dialling_since_ms;
-    unsigned addresses_tried = 0;        // since the peer was last heard
-    uint64_t closed_received_bytes = 0;  // on earlier connections
+    unsigned addresses_tried = 0;  // since the peer was last heard
     LogThrottle connect_log_throttle;
 
     // The link that carries the messages.
@@ -88,7 +87,7 @@ class PeerTransport::Impl final : public InboundOwner {
   void proxy(OpenSocket socket, PeerProcess from) override {
     options_.on_proxy(std::move(socket), from);
   }
-  void message(raft::Message message) override { on_message_(std::move(message)); }
+  Result<> message(uint64_t peer_id, std::string_view encoded) override;
   void part_of_message(uint64_t peer_id) override {
     if (options_.on_part_of_message) options_.on_part_of_message(peer_id);
   }
@@ -106,6 +105,7 @@ class PeerTransport::Impl final : public InboundOwner {
   void try_other_addresses();
   void retire(std::unique_ptr<Link> link);
   void on_port_closed(uint64_t id);
+  Result<> on_returned_message(const Hello& welcome, std::string_view encoded);
 
   uv_loop_t* loop_;
   PeerOptions options_;

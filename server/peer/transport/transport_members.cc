@@ -3,10 +3,13 @@
 #include <glog/logging.h>
 
 #include <algorithm>
+#include <functional>
 #include <utility>
 
 #include "base/check.h"
+#include "raft/codec.h"
 #include "server/net/sockets.h"
+#include "server/peer/fault.h"
 #include "server/peer/transport/transport_impl.h"
 
 namespace raftkv::server {
@@ -69,8 +72,10 @@ void PeerTransport::Impl::redirect(Contact& contact, const Member& where) {
   if (contact.earlier != nullptr && contact.earlier->leads_to(where)) {
     contact.link = std::move(contact.earlier);
   } else {
-    contact.link = std::make_unique<Link>(loop_, options_, registry_, dialer_, where, random_,
-                                          [this, id = where.id] { on_port_closed(id); });
+    contact.link = std::make_unique<Link>(
+        loop_, options_, registry_, dialer_, where, random_,
+        Link::Callbacks{.on_port_closed = [this, id = where.id] { on_port_closed(id); },
+                        .on_message = std::bind_front(&Impl::on_returned_message, this)});
     contact.dialling_since_ms.reset();
     ++open_;
     contact.link->start();
@@ -212,6 +217,27 @@ void PeerTransport::Impl::established(Inbound& connection, const Hello& hello) {
   contact.link->redial_soon();
 }
 
+Result<> PeerTransport::Impl::message(uint64_t peer_id, std::string_view encoded) {
+  auto message = raft::decode_message(encoded);
+  if (!message) return fault("a message that can't be read: " + message.error().text);
+  if (message->from != peer_id || message->to != registry_.self_id()) {
+    return fault(
+        fmt::format("a message from node {} to node {} on a connection from node {} to node {}",
+                    message->from, message->to, peer_id, registry_.self_id()));
+  }
+  on_message_(std::move(*message));
+  return {};
+}
+
+// A hello is validated more strictly than a welcome. So a process is heard on this node's link only
+// while its own connection is accepted.
+Result<> PeerTransport::Impl::on_returned_message(const Hello& welcome, std::string_view encoded) {
+  const auto contact = contacts_.find(welcome.node_id);
+  const Inbound* const inbound = contact == contacts_.end() ? nullptr : contact->second.inbound;
+  if (inbound == nullptr || inbound->is_closing() || inbound->hello().run != welcome.run) return {};
+  return message(welcome.node_id, encoded);
+}
+
 Result<std::unique_ptr<SnapshotReceiver>> PeerTransport::Impl::begin_snapshot(Inbound&,
                                                                               FrameStream& stream,
                                                                               const Hello& hello) {
@@ -239,7 +265,6 @@ void PeerTransport::Impl::on_inbound_closed(Inbound& connection, const std::stri
     }
   } else if (found != contacts_.end()) {
     Contact& contact = found->second;
-    contact.closed_received_bytes += connection.received_bytes();
     if (!stopping_ && contact.connect_log_throttle.should_log(reason, uv_now(loop_))) {
       LOG(INFO) << "peer " << connection.peer_id() << " at " << connection.remote()
                 << " disconnected: " << reason << contact.connect_log_throttle.suffix();

@@ -115,8 +115,8 @@ TEST(PeerRegistry, EachThingThatIsWrongIsNamed) {
   EXPECT_THAT(with([](Hello& hello) { hello.node_id = 9; }), HasSubstr("node 9 is not a member"));
   EXPECT_THAT(with([](Hello& hello) { hello.purpose = static_cast<Purpose>(99); }),
               HasSubstr("wants something that node 1 does not know"));
-  EXPECT_THAT(with([](Hello& hello) { hello.lowest_version = hello.highest_version = 9; }),
-              AllOf(HasSubstr("node 2 speaks versions 9 to 9"), HasSubstr("--version")));
+  EXPECT_THAT(with([](Hello& hello) { hello.lowest_version = hello.highest_version = 99; }),
+              AllOf(HasSubstr("node 2 speaks versions 99 to 99"), HasSubstr("--version")));
 }
 
 TEST(PeerRegistry, TheAnsweringNodeMustBeTheDialledOne) {

@@ -74,7 +74,6 @@ TEST_F(PeerTransportTest, BigMessagesArriveWholeBetweenSmallOnes) {
   const auto& body = std::get<raft::Append>(two->received[1].body);
   EXPECT_EQ(*body.entries.at(0).payload, std::string(20 << 20, 'p'));
   EXPECT_EQ(round_of(two->received[2]), 2u);
-  EXPECT_GT(two->status(1).received_bytes, uint64_t{20} << 20);
 }
 
 // A leader with a larger --max_entry_bytes than the other nodes may have put such a command into
@@ -221,7 +220,7 @@ TEST_F(PeerTransportTest, IncarnationsAreReportedOnceForStoring) {
 TEST_F(PeerTransportTest, AnUnknownVersionIsRefusedWithAReason) {
   const auto one = start(1);
   Hello future = hello_from(2, 1);
-  future.lowest_version = future.highest_version = 9;
+  future.lowest_version = future.highest_version = 99;
   Socket socket = dial(1, future);
   ASSERT_TRUE(until(socket, [&] { return socket.ended; }));
   const auto frames = frames_in(socket.incoming);
@@ -229,7 +228,7 @@ TEST_F(PeerTransportTest, AnUnknownVersionIsRefusedWithAReason) {
   EXPECT_EQ(frames[0].first, FrameType::kRefusal);
   EXPECT_THAT(
       frames[0].second,
-      HasSubstr("node 2 speaks versions 9 to 9 of the peer protocol, node 1 speaks 8 to 8"));
+      HasSubstr("node 2 speaks versions 99 to 99 of the peer protocol, node 1 speaks 9 to 9"));
 }
 
 TEST_F(PeerTransportTest, StrangersAndGarbageCostOnlyTheirConnection) {
@@ -579,6 +578,37 @@ TEST_F(FakePeerTest, AnInboundConnectionThatFallsSilentIsClosed) {
   Socket silent = dial(1, hello_from(2, 1));
   ASSERT_TRUE(until(silent, [&] { return !silent.incoming.empty(); }));
   EXPECT_TRUE(until(silent, [&] { return silent.ended; }));
+}
+
+raft::Message append_reply(uint64_t from, uint64_t to, raft::Index match) {
+  return {.from = from, .to = to, .term = 1, .body = raft::AppendReply{.match = match}};
+}
+
+TEST_F(FakePeerTest, AFollowerRepliesOnTheLeadersConnection) {
+  const auto one = start(1);
+  Socket followers = accept_and_answer(welcome_of(2));
+  ASSERT_TRUE(until(followers, [&] { return one->status(2).connected; }));
+  Socket leaders = dial(1, hello_from(2, 1));
+  next_frame(leaders);  // the welcome
+  one->transport.send(heartbeat(1, 2, 1));
+  one->transport.send(append_reply(1, 2, 7));
+  EXPECT_EQ(frame_bytes(FrameType::kRaft, next_frame(leaders)),
+            message_bytes(append_reply(1, 2, 7)));
+}
+
+TEST_F(FakePeerTest, AReplyIsIgnoredUnlessItsSendersOwnConnectionIsAccepted) {
+  const auto one = start(1);
+  Socket leaders = accept_and_answer(welcome_of(2, message_bytes(append_reply(2, 1, 7))));
+  ASSERT_TRUE(until(leaders, [&] { return one->status(2).connected; }));
+  Socket followers = dial(1, hello_from(2, 1));
+  next_frame(followers);  // the welcome
+  leaders.send(message_bytes(append_reply(2, 1, 8)));
+  ASSERT_TRUE(until(leaders, [&] { return !one->received.empty(); }));
+  EXPECT_EQ(std::get<raft::AppendReply>(one->received[0].body).match, 8U);
+
+  leaders.send(message_bytes(append_reply(3, 1, 9)));
+  EXPECT_TRUE(until(leaders, [&] { return leaders.ended; })) << "it speaks for another node";
+  EXPECT_EQ(one->received.size(), 1U);
 }
 
 TEST_F(FakePeerTest, APingIsAnsweredOnItsOwnConnection) {
