@@ -432,11 +432,12 @@ constexpr SettingSpec kSettingSpecs[] = {
      .unit = "µs",
      .max = 100'000,
      .field = FIELD(replica.commit_delay_us_max),
-     .meaning = "The longest time that a write waits for writes of other clients, so that they "
-                "share one sync. A batch waits for clients that were just answered and usually "
-                "write again at once, and at an even load for the next writes; a single client "
-                "never waits. Timers can add a millisecond. A batch that would only queue behind "
-                "the sync in flight may also wait for that. 0: no wait."},
+     .meaning = "How long a write may wait for writes of other clients, so that they share one "
+                "sync. A batch waits for clients that were just answered and usually write again "
+                "at once, and at an even load for the next writes; a single client never waits. "
+                "While dozens of clients are returning, the wait can be three times as long. "
+                "Timers can add a millisecond. A batch that would only queue behind the sync in "
+                "flight may also wait for that. 0: no wait."},
     {.name = "append_bytes",
      .kind = Kind::kBytes,
      .default_value = "1MiB",

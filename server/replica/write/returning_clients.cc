@@ -5,6 +5,10 @@
 namespace raftkv::server {
 namespace {
 
+// The time that a wait allows for each reply, and again for each request that has followed.
+constexpr uint64_t kUsPerMessage = 30;
+constexpr uint64_t kExtensionFactorMax = 3;
+
 // A sample counts for at most twice the average, so that one stall does not decide.
 uint64_t moving_average(uint64_t average, uint64_t sample) {
   constexpr uint64_t kWeight = 8;
@@ -20,23 +24,34 @@ uint64_t ReturningClients::window_us() const {
 
 bool ReturningClients::record_write(BatchNumber previous, bool was_prompt, uint64_t now) {
   const Commit& commit = recent_commits_[previous % recent_commits_.size()];
-  if (previous == 0 || commit.batch != previous || now >= commit.at_us + window_us()) return false;
+  if (previous == 0 || commit.batch != previous) return false;
+  const bool is_awaited = commit.at_us >= wait_began_us_ && now < expected_until_us_;
+  if (!is_awaited && now >= commit.at_us + window_us()) return false;
   if (was_prompt && expected_clients_ != 0) {
     --expected_clients_;
     ns_per_return_ = (now - wait_began_us_) * 1000 / ++returned_clients_;
+    if (now < expected_until_us_) update_deadline();
   }
   return true;
 }
 
-// A commit does not extend a wait that has begun. So a stream of commits can't starve a batch.
+// A commit does not restart a wait that has begun. So a stream of commits can't starve a batch.
 void ReturningClients::record_commit(BatchNumber batch, size_t prompt_clients, uint64_t now) {
   recent_commits_[batch % recent_commits_.size()] = {.batch = batch, .at_us = now};
   if (now >= expected_until_us()) {
     expected_clients_ = returned_clients_ = 0;
     wait_began_us_ = now;
-    expected_until_us_ = now + window_us();
   }
   expected_clients_ += prompt_clients;
+  update_deadline();
+}
+
+// Waiting for longer than two commits would cost more than a second batch does.
+void ReturningClients::update_deadline() {
+  const uint64_t messages = expected_clients_ + 2 * returned_clients_;
+  const uint64_t longest_us = std::min(kExtensionFactorMax * delay_us_max_, 2 * commit_us_);
+  expected_until_us_ =
+      wait_began_us_ + std::clamp(messages * kUsPerMessage, window_us(), longest_us);
 }
 
 void ReturningClients::record_latency(uint64_t commit_us, uint64_t sync_us) {

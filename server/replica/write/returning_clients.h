@@ -5,6 +5,10 @@
 // waits until the clients that were just answered have returned. A client is expected only if it
 // returned promptly the last time. A single client never waits, because nobody else is expected.
 //
+// Many clients take long to return, because their replies and requests are processed one after the
+// other. So each of them extends the wait a little. Clients with a fixed rate return too far apart
+// to keep it going.
+//
 // Clients may also have split into two groups that use the disk in turns, so that each write takes
 // two syncs. One group is faster if a commit and the return of all clients together take less than
 // that. Then a batch waits for the one in flight, and for its clients.
@@ -22,7 +26,8 @@ namespace raftkv::server {
 
 class ReturningClients {
  public:
-  // No batch waits for clients for longer than `delay_us_max`. 0: no batch waits.
+  // A batch waits for clients for up to `delay_us_max`, or three times as long for a crowd that
+  // keeps returning. 0: no batch waits.
   explicit ReturningClients(uint64_t delay_us_max) : delay_us_max_(delay_us_max) {}
 
   // Records a client's first write in a batch. `previous`: the batch of its last write, or 0.
@@ -45,8 +50,10 @@ class ReturningClients {
     uint64_t at_us = 0;
   };
 
-  // A client is "prompt" if its next write arrives within this time after its last one committed.
+  // A client is "prompt" if its next write arrives within this time after its last one committed,
+  // or before the wait for it ends.
   uint64_t window_us() const;
+  void update_deadline();
 
   const uint64_t delay_us_max_;
   std::array<Commit, 16> recent_commits_{};  // by batch number, modulo the size

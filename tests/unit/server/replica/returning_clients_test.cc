@@ -46,10 +46,29 @@ TEST(ReturningClients, ALateANewOrAPipeliningClientIsNotPrompt) {
   EXPECT_FALSE(clients.record_write(1, true, kCommittedAt + 600));
 }
 
-TEST(ReturningClients, ALaterCommitDoesNotExtendTheWait) {
+TEST(ReturningClients, ALaterCommitDoesNotRestartTheWait) {
   ReturningClients clients = after_commit(300, 200);
   clients.record_commit(2, 5, kCommittedAt + 500);
   EXPECT_EQ(clients.expected_until_us(), kCommittedAt + 600);
+}
+
+// How many of `count` clients join the next batch, if they return at this interval.
+size_t prompt_returns(size_t count, uint64_t interval_us) {
+  ReturningClients clients(1000);
+  clients.record_latency(2000, 1800);
+  clients.record_commit(1, count, kCommittedAt);
+  size_t returned = 0;
+  while (returned < count &&
+         clients.record_write(1, true, kCommittedAt + (returned + 1) * interval_us)) {
+    ++returned;
+  }
+  return returned;
+}
+
+TEST(ReturningClients, ACrowdExtendsTheWaitOnlyWhileItReturnsQuickly) {
+  EXPECT_EQ(prompt_returns(50, 40), 50U);
+  EXPECT_EQ(prompt_returns(20, 100), 9U) << "10,000 writes a second extend nothing";
+  EXPECT_EQ(prompt_returns(500, 20), 149U) << "the wait ends after three times the setting";
 }
 
 TEST(ReturningClients, GroupsAreMergedOnlyIfThatSavesTime) {
