@@ -15,6 +15,11 @@ class Mutex {
     mutex_.lock();
     owner_.store(std::this_thread::get_id(), std::memory_order_relaxed);
   }
+  bool try_lock() {
+    if (!mutex_.try_lock()) return false;
+    owner_.store(std::this_thread::get_id(), std::memory_order_relaxed);
+    return true;
+  }
   void unlock() {
     owner_.store({}, std::memory_order_relaxed);
     mutex_.unlock();

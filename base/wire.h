@@ -81,8 +81,8 @@ inline size_t write_varint(char* to, uint64_t value) {
 }
 
 inline void put_varint(std::string& out, uint64_t value) {
-  char bytes[kVarintBytesMax];
-  out.append(bytes, std::min(write_varint(bytes, value), sizeof bytes));  // or GCC 12 warns
+  for (; value >= 0x80; value >>= 7) put_byte(out, static_cast<uint8_t>(value | 0x80));
+  put_byte(out, static_cast<uint8_t>(value));
 }
 
 // A string of any length, for WireReader::text().

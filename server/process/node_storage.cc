@@ -5,6 +5,7 @@
 #include <sysexits.h>
 
 #include <functional>
+#include <mutex>
 #include <vector>
 
 #include "server/command/info/info.h"
@@ -91,13 +92,13 @@ std::unique_ptr<Replica> NodeStorage::create_replica(const raft::RecoveredState&
 void NodeStorage::start_writer() {
   durable_async_.data = this;
   uv_async_init(peer_loop_.get(), &durable_async_, [](uv_async_t* async) {
-    auto* self = static_cast<NodeStorage*>(async->data);
-    for (raft::DiskWrite& write : self->writer_->take_durable()) {
-      self->replica_->consensus().shared().persisted(std::move(write));
-    }
+    static_cast<NodeStorage*>(async->data)->complete_writes();
   });
   writer_ = std::make_unique<storage::LogWriter>(
-      *store_, [this] { uv_async_send(&durable_async_); },
+      *store_,
+      [this] {
+        if (!complete_writes_in_writer()) uv_async_send(&durable_async_);
+      },
       [](const std::string& error) {
         exit_because("the log could not be written: " + error +
                          "; this node exits, because what was written before may be lost as "
@@ -106,7 +107,29 @@ void NodeStorage::start_writer() {
       });
 }
 
+// Under the consensus lock. True if the main thread must run a turn for these writes, or, if there
+// are none, for the change of disk_full() that the writer has reported.
+bool NodeStorage::complete_writes() {
+  std::vector<raft::DiskWrite> durable = writer_->take_durable();
+  bool needs_turn = durable.empty();
+  for (raft::DiskWrite& write : durable)
+    needs_turn |= replica_->consensus().shared().persisted(std::move(write));
+  return needs_turn;
+}
+
+// Usually a follower only has to acknowledge its write, and a leader still waits for a follower.
+// Then the writer's thread does the work, and the main thread sleeps on. The writer never waits for
+// the lock, which would delay its next sync. False if the main thread must run a turn.
+bool NodeStorage::complete_writes_in_writer() {
+  const std::unique_lock lock(peer_loop_.lock(), std::try_to_lock);
+  if (!lock.owns_lock()) return false;
+  const bool needs_turn = complete_writes();
+  peers_->flush();
+  return !needs_turn && !peer_loop_.needs_run();
+}
+
 void NodeStorage::start_snapshots(PeerTransport& peers) {
+  peers_ = &peers;
   snapshots_.start(*replica_, peer_loop_, peers, [](const Error& error) {
     if (error.code == ErrorCode::kCorruption) restart_after_error(error.text);
     exit_because(error.text, 1);
@@ -117,8 +140,9 @@ void NodeStorage::close() {
   // An unfinished snapshot is useless. Its thread must stop now, because it wakes the loop.
   replica_->dataset().snapshots().end();
   snapshots_.stop();
-  // The writer's thread wakes the loop through this handle. The writer exits after it has synced
-  // what is queued.
+  // The writer exits after it has synced what is queued. The lock keeps it from completing these
+  // writes itself, so it uses only the handle, which is closed after it.
+  const std::lock_guard lock(peer_loop_.lock());
   writer_.reset();
   uv_close(reinterpret_cast<uv_handle_t*>(&durable_async_), nullptr);
 }

@@ -57,7 +57,8 @@ class NodeStorage {
 
   // Main thread or standby, under the consensus lock.
   void persist(raft::DiskWrite write) { writer_->submit(std::move(write)); }
-  // Main thread or standby. False before the start and after close(), when nothing is written.
+  // Any thread that runs the core. False before the start and after close(), when nothing is
+  // written.
   bool disk_full() const { return writer_ != nullptr && (writer_->disk_full() || snapshot_lost_); }
   // True if a restart would not find the data. Then disk_full() is true, too.
   bool files_lost() const { return store_->files_lost() || snapshot_lost_; }
@@ -76,12 +77,15 @@ class NodeStorage {
   Result<> open_log(raft::RecoveredState& recovered);
   Result<> open_crash_marker(const raft::RecoveredState& recovered);
   void start_writer();
+  bool complete_writes();
+  bool complete_writes_in_writer();
 
   Config& config_;
   PeerLoop& peer_loop_;
   const ReplicaSlot& replica_;
   DataDirectory& directory_;
   EventReporter& events_;
+  PeerTransport* peers_ = nullptr;  // set before the first write
 
   DifferenceRecord differences_;
   std::optional<CrashMarker> crash_marker_;

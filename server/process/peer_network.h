@@ -1,6 +1,6 @@
 // The connections to the other members, and the addresses at which the members are reached. The
 // transport runs in the peer loop (server/process/loop/peer_loop.h), so its callbacks run under the
-// consensus lock, in the main thread or in the standby.
+// consensus lock, in the main thread, the standby or the log writer.
 #pragma once
 
 #include <cstdint>

@@ -170,13 +170,14 @@ bool Replica::process_ready() {
 }
 
 void Replica::resume_waiting() {
-  for (Waiter* waiter : end_replication_waits()) waiter->resume();
+  if (!replication_waits_.empty()) {
+    for (Waiter* waiter : end_replication_waits()) waiter->resume();
+  }
   if (turn_waits_.empty()) return;
   for (Waiter* waiter : turn_waits_.take_ready()) waiter->resume();
 }
 
 std::vector<Waiter*> Replica::end_replication_waits() {
-  if (replication_waits_.empty()) return {};
   if (!consensus_.is_leader()) return replication_waits_.take_all();
   std::vector<raft::Index> matches;
   for (const raft::PeerStatus& peer : consensus_.status().peers) matches.push_back(peer.match);

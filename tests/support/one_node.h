@@ -119,6 +119,14 @@ class OneNode final : public server::ReplicaPorts {
     }
     return any;
   }
+  // Finishes the oldest write as the log writer's thread does. True if that asks for a turn.
+  bool finish_write_in_background() {
+    raft::DiskWrite persist = std::move(writing_.front());
+    writing_.pop_front();
+    if (!disk_.sync_through(persist.token.sequence)) std::abort();
+    const std::lock_guard lock(consensus_lock());
+    return replica_->consensus().shared().persisted(std::move(persist));
+  }
   // Gives the followers' answers to the replica.
   bool deliver_answers() {
     const bool any = !answers_.empty();

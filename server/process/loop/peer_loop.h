@@ -3,7 +3,8 @@
 // its turns, and the standby thread (standby.h) while the main thread is blocked.
 //
 // The loop and its handles are used only under the consensus lock. So its callbacks run in either
-// thread, under that lock. They pass everything else to the main thread with post().
+// thread, under that lock. They pass everything else to the main thread with post(). The log
+// writer's thread does not run the loop, but sends on its connections (node_storage.cc).
 #pragma once
 
 #include <uv.h>
@@ -41,6 +42,8 @@ class PeerLoop {
   // When run() must be called even without input, on the clock of `now_us`; UINT64_MAX: never. Call
   // this after each use of the loop's handles.
   uint64_t renew_deadline(uint64_t now_us);
+  // True if run() must be called at once, for example because a socket has had no room.
+  bool needs_run() const { return uv_backend_timeout(&loop_) == 0; }
   // The main thread runs `task` without the lock, and then runs a turn.
   void post(Task task);
   // Back-pressure: callers with an unbounded number of tasks must not post while this is true.

@@ -23,7 +23,17 @@ void Consensus::copy_clocks() {
   clock_.advance(monotonic_us_, shared_.node().last_time_us());
 }
 
+// Before the core's deadline, a tick can only end the wait for a successor, and age the followers'
+// last replies. If another thread has changed the core since this turn began, another turn follows.
 void Consensus::tick() {
+  if (!in_turn_) return tick_and_copy();
+  const std::lock_guard lock(ports_.consensus_lock());
+  shared_.tick();
+  copy_clocks();
+  if (monotonic_us_ >= next_deadline_ || awaits_successor()) copy_status();
+}
+
+void Consensus::tick_and_copy() {
   with_core([this](SharedCore& core) {
     core.tick();
     copy_clocks();
@@ -96,15 +106,20 @@ void Consensus::copy_status() {
   const bool same_members = is_leader() && node.term() == term() && node.is_leader() &&
                             node.membership().index == membership_.index;
   if (!same_members && node.membership() != membership_) membership_ = node.membership();
-  status_ = node.status();
+  node.copy_status(status_);
+  may_have_ready_ = true;
   membership_settled_ = node.membership_settled();
   last_time_us_ = node.last_time_us();
   next_deadline_ = node.next_deadline();
+  persisted_us_ = shared_.persisted_us();
 }
 
-bool Consensus::has_ready(bool with_apply) const {
+bool Consensus::has_ready(bool with_apply) {
+  if (!may_have_ready_) return false;
   const std::lock_guard lock(ports_.consensus_lock());
-  return shared_.has_ready(with_apply);
+  const bool ready = shared_.has_ready(with_apply);
+  may_have_ready_ = ready || !with_apply;
+  return ready;
 }
 
 raft::SnapshotMeta Consensus::snapshot_meta(raft::Index index) const {

@@ -53,7 +53,7 @@ class Consensus {
 
   // Reads the clocks, unless a turn has begun already.
   void begin_turn() {
-    if (!std::exchange(in_turn_, true)) tick();
+    if (!std::exchange(in_turn_, true)) tick_and_copy();
   }
   void end_turn() { in_turn_ = false; }
   bool in_turn() const { return in_turn_; }
@@ -85,6 +85,8 @@ class Consensus {
   raft::Index commit_index() const { return status_.commit; }
   raft::Index last_index() const { return status_.last; }
   raft::Index durable_index() const { return status_.durable; }
+  // When the last disk write completed, on the monotonic clock.
+  raft::MonotonicUs persisted_us() const { return persisted_us_; }
   uint64_t last_time_us() const { return last_time_us_; }
   raft::Index first_index() const { return status_.first; }
   raft::Index snapshot_index() const { return status_.snapshot_index; }
@@ -100,7 +102,8 @@ class Consensus {
 
   // --- raft::Node, from the core itself -----------------------------------------------------
 
-  bool has_ready(bool with_apply = true) const;
+  // Asks the core only if this thread has used it since the answer was last no.
+  bool has_ready(bool with_apply = true);
   raft::SnapshotMeta snapshot_meta(raft::Index index) const;
   bool wants_snapshot(const raft::SnapshotMeta& meta) const;
 
@@ -144,6 +147,7 @@ class Consensus {
   uint64_t read_as_leader();
   void copy_clocks();
 
+  void tick_and_copy();
   void change_clock(const std::function<void(LogClock&)>& change);
 
   const ReplicaOptions& options_;
@@ -155,9 +159,11 @@ class Consensus {
   bool membership_settled_ = false;
   uint64_t last_time_us_ = 0;
   raft::MonotonicUs next_deadline_ = 0;
+  raft::MonotonicUs persisted_us_ = 0;
   LogClock clock_;
   raft::MonotonicUs monotonic_us_ = 0;
   bool in_turn_ = false;
+  bool may_have_ready_ = true;
 };
 
 }  // namespace raftkv::server

@@ -93,11 +93,15 @@ void SharedCore::peer_down(raft::NodeId peer) {
   node_.peer_down(peer);
 }
 
-void SharedCore::persisted(raft::DiskWrite write) {
+bool SharedCore::persisted(raft::DiskWrite write) {
   tick();
+  persisted_us_ = monotonic_us_;
+  const raft::Index durable = node_.durable_index();
   for (raft::Message& message : write.send_after_sync) send(std::move(message));
   node_.persisted(write.token);
   if (write.compaction) inbox_.recorded_snapshot = write.compaction->snapshot.index;
+  return write.compaction || node_.durable_index() == durable || node_.commit_index() > durable ||
+         node_.has_ready();
 }
 
 void SharedCore::send(raft::Message message) {

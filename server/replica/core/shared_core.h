@@ -1,7 +1,7 @@
 // The Raft core and the log's clock, which two threads use alternately: the main thread, and the
 // standby thread while the main thread is blocked or busy, an "absence"
 // (server/process/loop/standby.h). Nothing here touches the dataset or a client. Input that only
-// the main thread can handle waits in bounded queues.
+// the main thread can handle waits in bounded queues. The log writer's thread calls persisted().
 //
 // The caller of each function must hold ReplicaPorts::consensus_lock().
 #pragma once
@@ -49,10 +49,11 @@ class SharedCore {
   const raft::Node& node() const { return node_; }
   LogClock& clock() { return clock_; }
   raft::MonotonicUs monotonic_us() const { return monotonic_us_; }
+  raft::MonotonicUs persisted_us() const { return persisted_us_; }
   // Passes once either thread has run the core at the monotonic time `at_us`. Needs no lock.
   Deadline deadline(raft::MonotonicUs at_us) const { return {&ticked_us_, at_us}; }
 
-  // --- for both threads ---------------------------------------------------------------------
+  // --- for any thread -----------------------------------------------------------------------
 
   // Reads the monotonic clock, and advances the core and the log's clock.
   void tick();
@@ -61,7 +62,9 @@ class SharedCore {
   void receiving_from(raft::NodeId peer);
   // The process of `peer` seems to have exited (raft::Node::peer_down).
   void peer_down(raft::NodeId peer);
-  void persisted(raft::DiskWrite write);
+  // Sends the messages that waited for `write`. False if the main thread need not know of it before
+  // its next turn: the write has made only uncommitted entries durable, and committed none.
+  bool persisted(raft::DiskWrite write);
 
   // --- for the main thread ------------------------------------------------------------------
 
@@ -118,6 +121,7 @@ class SharedCore {
   LogClock clock_;
   raft::Term clock_synced_term_ = 0;  // the term of the last leader that set the clock
   raft::MonotonicUs monotonic_us_ = 0;
+  raft::MonotonicUs persisted_us_ = 0;  // of the last persisted()
   std::optional<MainThreadAbsence> absence_;
   std::atomic<raft::MonotonicUs> ticked_us_ = 0;  // monotonic_us_ at the last tick()
   std::atomic<raft::MonotonicUs> progress_us_ = 0;

@@ -247,11 +247,10 @@ void Executor::expire_keys() {
 
 // When to begin a batch that only expires keys. UINT64_MAX: never, unless something changes.
 raft::MonotonicUs Executor::expiry_deadline() const {
-  if (!active_expiry_ || !may_write()) return UINT64_MAX;
+  const data::TimeMs earliest = state_.next_expiry();
+  if (earliest == data::kNoExpiry || !active_expiry_ || !may_write()) return UINT64_MAX;
   // While expiry lags, it does not wait for commits, or the disk would limit its rate.
   if (expiry_lags_ ? batches_.has_open() : !batches_.empty()) return UINT64_MAX;
-  const data::TimeMs earliest = state_.next_expiry();
-  if (earliest == data::kNoExpiry) return UINT64_MAX;
   // Readers do not see these keys any more. Their memory can be freed when the disk has room again.
   if (consensus_.ports().disk_full()) return consensus_.monotonic_us() + kDiskFullRecheckUs;
   const data::TimeMs now = consensus_.log_now_ms();

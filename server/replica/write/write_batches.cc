@@ -119,7 +119,7 @@ void WriteBatches::propose() {
   if (is_held_()) return;
   if (in_flight_ != 0 && batches_.front().synced_us == 0 &&
       consensus_.durable_index() >= batches_.front().index) {
-    batches_.front().synced_us = consensus_.monotonic_us();
+    batches_.front().synced_us = std::max(consensus_.persisted_us(), batches_.front().proposed_us);
   }
   const size_t usual = consensus_.options().entries_inflight_max;
   while (in_flight_ < std::min(batches_.size(), usual * kSlowCommitInflightFactor)) {
