@@ -182,7 +182,7 @@ void Table::decrement_bucket_count() {
 void Table::append_bucket() {
   const size_t index = bucket_count();
   if (index < kSegmentBuckets) {
-    if (index == first_segment_buckets_) resize_first_segment(4 * first_segment_buckets_);
+    if (index == first_segment_buckets_) resize_first_segment(2 * first_segment_buckets_);
     return;
   }
   if (index % kSegmentBuckets != 0) return;
@@ -197,7 +197,7 @@ void Table::drop_last_bucket() {
   const size_t count = bucket_count();
   if (count < kSegmentBuckets) {
     bucket(count) = Bucket{};
-    if (4 * count == first_segment_buckets_) resize_first_segment(count);
+    if (2 * count == first_segment_buckets_) resize_first_segment(count);
     return;
   }
   if (count % kSegmentBuckets != 0) {

@@ -108,7 +108,8 @@ class Table {
   bool drained() const { return directory_.empty(); }
 
  private:
-  static constexpr size_t kSegmentBits = 8;
+  // 8 KiB. From 16 KiB on, jemalloc adds a page to each allocation.
+  static constexpr size_t kSegmentBits = 7;
   static constexpr size_t kSegmentBuckets = size_t{1} << kSegmentBits;
   static constexpr unsigned kLevelMin = 2;
   static constexpr size_t kBucketsMin = size_t{1} << kLevelMin;
