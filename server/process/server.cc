@@ -60,6 +60,7 @@ Server::Server(Config config)
             .persistence = persistence_,
             .node = *this} {
   config_.replica.precise_clock_ns = precise_clock_ns;
+  config_.replica.snapshots.cpu_clock_us = thread_cpu_clock_us;
 }
 
 // The replica uses the other components, so it is destroyed first.

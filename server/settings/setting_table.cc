@@ -753,9 +753,10 @@ constexpr SettingSpec kSettingSpecs[] = {
          "Once entries of this size were applied since the last snapshot, or of that snapshot's "
          "size if it is larger, the node takes the next one and compacts the log. The first "
          "snapshot of a new node comes earlier, and at a different time on each node, so that they "
-         "don't write at once. It also takes one once the entries have taken 30 s to apply, or 30 "
-         "s for each GiB of the last snapshot, which bounds the replay at a start. 0: the size "
-         "does not matter; if `snapshot_entries` is 0 too, the time does not either."},
+         "don't write at once. It also takes one once the entries have taken 30 s of processor "
+         "time to apply, or 30 s for each GiB of the last snapshot, which bounds the replay at a "
+         "start. 0: the size does not matter; if `snapshot_entries` is 0 too, the time does not "
+         "either."},
     {.name = "snapshot_entries",
      .default_value = "0",
      .unit = "entries",

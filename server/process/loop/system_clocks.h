@@ -29,4 +29,9 @@ inline uint64_t precise_clock_ns() {
   return read_clock_ns(CLOCK_MONOTONIC);
 }
 
+// The processor time of the calling thread. Unlike the other clocks, it takes a system call.
+inline uint64_t thread_cpu_clock_us() {
+  return read_clock_ns(CLOCK_THREAD_CPUTIME_ID) / 1000;
+}
+
 }  // namespace raftkv::server

@@ -33,6 +33,7 @@ enum class FollowerReads : uint8_t {
 
 struct SnapshotManagerOptions {
   SnapshotLimits limits;
+  uint64_t (*cpu_clock_us)() = nullptr;  // see SnapshotTrigger
   storage::SnapshotJobOptions job;
   std::string cluster_id;
   // The most time that a turn may spend on scanning the dataset.

@@ -6,8 +6,10 @@
 
 namespace raftkv::server {
 
-SnapshotTrigger::SnapshotTrigger(SnapshotLimits limits, raft::Index snapshot)
+SnapshotTrigger::SnapshotTrigger(SnapshotLimits limits, raft::Index snapshot,
+                                 uint64_t (*cpu_clock_us)())
     : limits_(limits),
+      cpu_clock_us_(cpu_clock_us),
       applied_(snapshot),
       snapshot_index_(snapshot),
       previous_snapshot_index_(snapshot),
@@ -15,12 +17,27 @@ SnapshotTrigger::SnapshotTrigger(SnapshotLimits limits, raft::Index snapshot)
       marks_{{snapshot, 0}} {}
 
 void SnapshotTrigger::applied(const raft::Entry& entry, uint64_t total_us) {
-  apply_us_total_ = total_us;
+  count_apply_time(total_us);
   applied_ = entry.index;
   bytes_total_ += entry.bytes();
   if (bytes_total_ - marks_.back().bytes_end >= kMarkBytes) {
     marks_.push_back({entry.index, bytes_total_});
   }
+}
+
+// The time in which a write has waited for a core would not be spent again by a replay. Counting it
+// would make an overloaded machine write one snapshot after the other. Reading the processor time
+// takes a system call, so it only caps the elapsed time of many writes.
+void SnapshotTrigger::count_apply_time(uint64_t total_us) {
+  constexpr uint64_t kCappedEveryUs = 100'000;
+  uint64_t us = total_us - counted_elapsed_us_;
+  if (cpu_clock_us_ != nullptr) {
+    if (us < kCappedEveryUs) return;
+    const uint64_t cpu_us = cpu_clock_us_();
+    us = std::min(us, cpu_us - std::exchange(counted_cpu_us_, cpu_us));
+  }
+  counted_elapsed_us_ = total_us;
+  apply_us_total_ += us;
 }
 
 // The last mark before `first` stays, because later entries are measured from there.

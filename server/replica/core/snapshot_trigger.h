@@ -34,10 +34,12 @@ struct SnapshotLimits {
 
 class SnapshotTrigger {
  public:
-  // `snapshot`: the index of the snapshot from which this process starts.
-  SnapshotTrigger(SnapshotLimits limits, raft::Index snapshot);
+  // `snapshot`: the index of the snapshot from which this process starts. `cpu_clock_us`: the
+  // processor time of the thread that applies entries, or null.
+  SnapshotTrigger(SnapshotLimits limits, raft::Index snapshot,
+                  uint64_t (*cpu_clock_us)() = nullptr);
 
-  // `total_us`: the time that all entries of this process have taken to apply.
+  // `total_us`: the elapsed time that all entries of this process have taken to apply.
   void applied(const raft::Entry& entry, uint64_t total_us = 0);
   // The state was replaced by a snapshot from another node.
   void restored(raft::Index index);
@@ -67,6 +69,7 @@ class SnapshotTrigger {
   void log_begins_at(raft::Index first);
 
  private:
+  void count_apply_time(uint64_t total_us);
   uint64_t log_bytes(uint64_t snapshot_bytes) const;
 
   // How many bytes had been applied when an entry ended. There is a mark for about every
@@ -78,6 +81,7 @@ class SnapshotTrigger {
   static constexpr uint64_t kMarkBytes = uint64_t{1} << 18;
 
   SnapshotLimits limits_;
+  uint64_t (*cpu_clock_us_)();
   raft::Index applied_;
   raft::Index snapshot_index_;           // index of the last snapshot that was begun
   raft::Index previous_snapshot_index_;  // index of the snapshot before snapshot_index_
@@ -86,6 +90,8 @@ class SnapshotTrigger {
   uint64_t bytes_total_ = 0;
   uint64_t bytes_at_snapshot_ = 0;
   uint64_t bytes_at_previous_snapshot_ = 0;
+  uint64_t counted_elapsed_us_ = 0;  // these two: when apply_us_total_ was last updated
+  uint64_t counted_cpu_us_ = 0;
   uint64_t apply_us_total_ = 0;
   uint64_t apply_us_at_snapshot_ = 0;
   uint64_t apply_us_at_previous_snapshot_ = 0;

@@ -41,7 +41,7 @@ SnapshotManager::SnapshotManager(SnapshotManagerOptions options, storage::Snapsh
     : options_(std::move(options)),
       store_(store),
       clock_(std::move(clock)),
-      trigger_(options_.limits, newest.index),
+      trigger_(options_.limits, newest.index, options_.cpu_clock_us),
       slice_budget_(options_.slice_us),
       newest_(newest),
       lost_snapshot_index_(lost),

@@ -117,6 +117,28 @@ TEST(SnapshotTrigger, TheLimitsGrowWithTheSnapshot) {
   EXPECT_TRUE(trigger.due(kThreeGiB));
 }
 
+TEST(SnapshotTrigger, WaitingForACoreDoesNotCountAsApplying) {
+  static uint64_t cpu_us;
+  cpu_us = 0;
+  SnapshotTrigger trigger({.apply_us = 30'000'000}, 0, [] { return cpu_us; });
+  uint64_t elapsed_us = 0;
+  // Applies entries of 10 ms for this long. Returns the number of snapshots.
+  const auto apply = [&](uint64_t seconds, uint64_t cpu_us_per_entry) {
+    int snapshots = 0;
+    for (uint64_t entry = 0; entry < 100 * seconds; ++entry) {
+      cpu_us += cpu_us_per_entry;
+      trigger.applied({.index = trigger.applied_index() + 1, .payload = {}}, elapsed_us += 10'000);
+      if (!trigger.due()) continue;
+      trigger.begun();
+      ++snapshots;
+    }
+    return snapshots;
+  };
+  EXPECT_EQ(apply(150, 2'000), 1) << "with a fifth of a core";
+  EXPECT_EQ(apply(150, 10'000), 5) << "with a whole core";
+  EXPECT_EQ(apply(150, 50'000), 5) << "the thread's other work does not count either";
+}
+
 TEST(SnapshotTrigger, ShortEntriesThatTookLongMakeASnapshotDue) {
   SnapshotTrigger trigger({.apply_us = 1000}, 0);
   trigger.applied({.index = 1, .payload = {}}, 999);
