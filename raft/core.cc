@@ -121,8 +121,12 @@ std::vector<Entry> Core::take_apply() {
   return entries;
 }
 
-void Core::trim_log() {
+void Core::trim_log(Index replicated) {
   log.trim(disk.durable_index(), options.cache_bytes_max);
+  // Entries that nobody waits for are of use only after a failover, for a follower that lags.
+  constexpr size_t kCachePerSpareByte = 16;
+  log.trim(std::min({disk.durable_index(), applied, replicated}),
+           options.cache_bytes_max / kCachePerSpareByte);
 }
 
 // --- snapshots ---------------------------------------------------------------------------------

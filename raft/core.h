@@ -52,8 +52,9 @@ class Core {
   // True if there are committed entries that no Ready has returned yet.
   bool has_apply() const { return applied < hard.commit; }
   std::vector<Entry> take_apply();
-  // Drops old entries from memory. They can be read back from the host.
-  void trim_log();
+  // Drops old entries from memory. They can be read back from the host. No follower waits for the
+  // entries in memory up to `replicated`.
+  void trim_log(Index replicated);
 
   // --- snapshots ------------------------------------------------------------------------------
 

@@ -127,6 +127,14 @@ void Leader::send_pending() {
   for (Progress& peer : peers_) send_appends(peer);
 }
 
+Index Leader::replicated_from_memory() const {
+  Index index = core_.log.last_index();
+  for (const Progress& peer : peers_) {
+    if (core_.log.in_memory(peer.next())) index = std::min(index, peer.match());
+  }
+  return index;
+}
+
 // A silent follower gets no snapshot, and neither does a removed member.
 bool Leader::wants_snapshot(const Progress& peer) const {
   return needs_compacted_entries(peer, core_.log) && peer.mode() != Progress::Mode::kSnapshot &&

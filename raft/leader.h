@@ -47,6 +47,9 @@ class Leader {
   void take_grants(std::vector<ReadGrant>& grants);
   void take_snapshot_requests(std::vector<SnapshotRequest>& requests);
   bool has_ready() const;
+  // The lowest match index among the followers whose next entry is in memory. The others are served
+  // from the disk or by a snapshot, so keeping more entries in memory would not help them.
+  Index replicated_from_memory() const;
 
   bool lease_valid() const;
   NodeId transfer_target() const { return transfer_.target(); }

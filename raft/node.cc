@@ -290,7 +290,7 @@ Ready Node::Impl::take_ready(bool with_apply) {
   if (core.needs_persist()) ready.persist = core.take_persist();
   ready.send_now = std::exchange(core.outgoing, {});
   if (with_apply && core.has_apply()) ready.apply = core.take_apply();
-  core.trim_log();
+  core.trim_log(leadership ? leadership->replicated_from_memory() : core.log.last_index());
   return ready;
 }
 

@@ -271,6 +271,28 @@ TEST_F(Replication, ADeadFollowerDoesNotGrowTheLeadersMemory) {
   EXPECT_EQ(have, 101U);
 }
 
+TEST_F(Replication, TheCacheIsFullOnlyWhileAFollowerCanUseIt) {
+  Host host = leader([](Options& options) { options.cache_bytes_max = 160'000; });
+  std::vector<Payload> payloads;
+  // Commits `count` more entries with follower 2. Returns how many entries the log has in memory.
+  const auto commit = [&](int count) {
+    for (int i = 0; i < count; i++) {
+      payloads.push_back(text(std::string(1000 - Entry::kEntryOverhead, 'x')));
+      EXPECT_TRUE(host->propose(payloads.back(), 0));
+      host.pump();
+      ack(host, 2, host->last_index());
+    }
+    host.take_sent();
+    // The other holders are this test, the disk and the host's list of applied entries.
+    return std::ranges::count_if(payloads, [](const Payload& p) { return p.use_count() > 3; });
+  };
+  EXPECT_EQ(commit(100), 100) << "follower 3 lacks them";
+  ack(host, 3, host->last_index());
+  EXPECT_EQ(commit(1), 10) << "follower 3 lacks only the last one";
+  EXPECT_EQ(commit(149), 150) << "follower 3 has gone silent";
+  EXPECT_EQ(commit(500), 10) << "it will be served from the disk";
+}
+
 TEST_F(Replication, ReadsTheDiskOncePerFollowerAndTurn) {
   Host host = leader([](Options& options) {
     options.cache_bytes_max = 0;
