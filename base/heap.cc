@@ -2,10 +2,13 @@
 
 #include <jemalloc/jemalloc.h>
 
+#include <algorithm>
 #include <array>
 #include <atomic>
 #include <cstdint>
 #include <cstdlib>
+
+#include "base/slab_pool.h"
 
 // Null unless the program is linked with jemalloc.
 #pragma weak mallctl
@@ -38,11 +41,16 @@ struct Utilization {
 
 }  // namespace
 
+bool has_jemalloc() {
+  return mallctl != nullptr;
+}
+
 Usage usage() {
   if (mallctl == nullptr) return {};
   uint64_t epoch = 1;  // writing it refreshes the statistics
   mallctl("epoch", nullptr, nullptr, &epoch, sizeof epoch);
-  return {.allocated = statistic("stats.allocated"),
+  const size_t allocated = statistic("stats.allocated");
+  return {.allocated = allocated - std::min(allocated, SlabPool::free_bytes_of_process()),
           .active = statistic("stats.active"),
           .resident = statistic("stats.resident")};
 }

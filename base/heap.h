@@ -17,6 +17,8 @@ struct Usage {
   size_t fragmented() const { return active > allocated ? active - allocated : 0; }
 };
 
+bool has_jemalloc();
+
 // Takes about 20 microseconds.
 Usage usage();
 

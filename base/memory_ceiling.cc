@@ -5,6 +5,7 @@
 
 #include "base/heap.h"
 #include "base/heap_reserve.h"
+#include "base/slab_pool.h"
 
 // Null unless the program is linked with jemalloc.
 extern "C" __attribute__((weak)) int mallctl(const char* name, void* old_value, size_t* old_size,
@@ -100,7 +101,8 @@ int64_t thread_heap_bytes() {
     counters.allocated = jemalloc_counter("thread.allocatedp", &counters.own_allocated);
     counters.freed = jemalloc_counter("thread.deallocatedp", &counters.own_freed);
   }
-  return static_cast<int64_t>(*counters.allocated - *counters.freed);
+  return static_cast<int64_t>(*counters.allocated - *counters.freed) -
+         SlabPool::free_bytes_of_thread();
 }
 
 size_t measure_fragmentation() {

@@ -9,6 +9,7 @@
 
 #include "base/check.h"
 #include "base/parse_number.h"
+#include "base/slab_pool.h"
 #include "storage/data/primitives/allocate.h"
 #include "storage/data/string_buffer.h"
 
@@ -17,6 +18,13 @@ namespace {
 
 void copy_bytes(char* to, std::string_view from) {
   if (!from.empty()) std::memcpy(to, from.data(), from.size());
+}
+
+// Like good_size(), with the classes of SlabPool. It does not depend on whether the program has the
+// pools, so all builds count the same memory for a key.
+size_t good_entry_size(size_t bytes) {
+  return bytes > 16 && bytes <= SlabPool::kPieceBytesMax ? (bytes + 7) & ~size_t{7}
+                                                         : good_size(bytes);
 }
 
 // True if Redis would keep this list in one listpack. Lists have one representation here, so OBJECT
@@ -76,7 +84,7 @@ Entry* Entry::create(std::string_view key, size_t room, bool with_expiry) {
   RAFTKV_CHECK(room <= kRoomMax, "longer values lie outside of the entry");
   const size_t fixed = sizeof(Entry) + (with_expiry ? sizeof(TimeMs) : 0) +
                        (is_long(key.size()) ? sizeof(uint64_t) : 0) + key.size();
-  const size_t fitting_room = std::min(good_size(fixed + room) - fixed, kRoomMax);
+  const size_t fitting_room = std::min(good_entry_size(fixed + room) - fixed, kRoomMax);
   return new (allocate(fixed + fitting_room)) Entry(key, fitting_room, with_expiry);
 }
 

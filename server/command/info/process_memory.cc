@@ -31,12 +31,8 @@ uint64_t resident_bytes_peak() {
   return 0;
 }
 
-bool has_jemalloc() {
-  return malloc_stats_print != nullptr;
-}
-
 void read_allocator_stats(ProcessMemory& memory) {
-  if (!has_jemalloc()) {
+  if (!heap::has_jemalloc()) {
     const struct mallinfo2 usage = mallinfo2();
     memory.allocated = usage.uordblks + usage.hblkhd;
     memory.active = memory.mapped = usage.arena + usage.hblkhd;
@@ -87,12 +83,12 @@ ProcessMemory process_memory() {
 }
 
 const char* allocator_name() {
-  return has_jemalloc() ? "jemalloc" : "libc";
+  return heap::has_jemalloc() ? "jemalloc" : "libc";
 }
 
 std::string allocator_report() {
   std::string report;
-  if (!has_jemalloc()) return report;
+  if (!heap::has_jemalloc()) return report;
   const MemoryCeiling::UninterruptibleScope uninterruptible;  // the callback is called from C
   malloc_stats_print(
       [](void* to, const char* text) { static_cast<std::string*>(to)->append(text); }, &report,
@@ -101,7 +97,7 @@ std::string allocator_report() {
 }
 
 void release_free_memory() {
-  if (has_jemalloc()) {
+  if (heap::has_jemalloc()) {
     heap::purge();
   } else {
     malloc_trim(0);

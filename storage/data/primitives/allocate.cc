@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "base/heap.h"
 #include "base/memory_ceiling.h"
+#include "base/slab_pool.h"
 
 namespace raftkv::data {
 
@@ -31,12 +32,14 @@ size_t heap_bytes() {
 
 void* allocate(size_t bytes) {
   count(bytes);
-  void* memory = heap_allocate(bytes);
+  SlabPool* pool = SlabPool::of(bytes);
+  void* memory = pool != nullptr ? pool->allocate() : heap_allocate(bytes);
   RAFTKV_CHECK(memory != nullptr, "the dataset is out of memory");
   return memory;
 }
 
 void* reallocate(void* old, size_t old_bytes, size_t bytes) {
+  RAFTKV_CHECK(!SlabPool::of(old_bytes) && !SlabPool::of(bytes), "a pool's piece is not resized");
   count(bytes, old_bytes);
   void* memory = heap_reallocate(old, old_bytes, bytes);
   RAFTKV_CHECK(memory != nullptr, "the dataset is out of memory");
@@ -55,21 +58,25 @@ void* allocate_zeroed_lines(size_t bytes) {
 
 void deallocate(void* memory, size_t bytes) {
   in_use.fetch_sub(bytes, std::memory_order_relaxed);
-  heap_free(memory, bytes);
+  SlabPool* pool = SlabPool::of(bytes);
+  pool != nullptr ? pool->free(memory) : heap_free(memory, bytes);
 }
 
 bool Relocator::should_move(const void* memory, size_t bytes) {
   constexpr size_t kSlabPieceBytesMax = 14 << 10;
   ++visits_;
   visited_bytes_ += bytes;
-  return options_.moves_all || (bytes <= kSlabPieceBytesMax && heap::is_in_sparse_slab(memory));
+  if (options_.moves_all) return true;
+  if (SlabPool* pool = SlabPool::of(bytes)) return pool->is_in_sparse_slab(memory);
+  return bytes <= kSlabPieceBytesMax && heap::is_in_sparse_slab(memory);
 }
 
 void* Relocator::move_bytes(void* memory, size_t bytes, size_t alignment) {
-  void* moved = heap::allocate_in_dense_slab(bytes, alignment);
+  SlabPool* pool = SlabPool::of(bytes);
+  void* moved = pool != nullptr ? pool->allocate() : heap::allocate_in_dense_slab(bytes, alignment);
   if (moved == nullptr) return memory;
   std::memcpy(moved, memory, bytes);
-  heap::free_to_slab(memory);
+  pool != nullptr ? pool->free(memory) : heap::free_to_slab(memory);
   moved_bytes_ += bytes;
   return moved;
 }

@@ -120,5 +120,34 @@ class PeakMemory(unittest.TestCase):
             self.assertLess(peak_kb(cluster.nodes[0]) // 1024, 350)  # the data takes 210 MiB
 
 
+@unittest.skipIf(TIME_FACTOR > 1, "a sanitizer has its own allocator")
+class SmallKeys(unittest.TestCase):
+    def test_small_keys_take_less_than_in_valkey_and_leave_no_holes(self):
+        """A key of 12 bytes with a value of 16 takes 64 bytes in Valkey 9."""
+        each_key = "for i = 1, 1000 do local key = string.format('k:%04d:%05d', ARGV[1], i) "
+        with Cluster(1) as cluster:
+
+            def run(statement):
+                for prefix in range(600):
+                    self.assertIsNone(cluster.call("EVAL", each_key + statement + " end", 0, prefix))
+
+            def memory(field):
+                return int(cluster.nodes[0].info("memory")[field])
+
+            empty = memory("allocator_active")
+            run("redis.call('SET', key, string.rep('v', 16))")
+            cluster.nodes[0].call("SAVE", timeout=60)
+            cluster.kill_all()  # empties the log's buffers
+            cluster.start()
+            self.assertEqual(cluster.call("MEMORY", "USAGE", "k:0000:00001"), 55)
+            self.assertLess((memory("allocator_active") - empty) / 600_000, 57)
+
+            run("if i % 8 ~= 0 then redis.call('DEL', key) end")
+            until(lambda: memory("active_defrag_moved_bytes") > MIB, 60, "the remaining keys are moved")
+            until(lambda: memory("allocator_frag_bytes") < 12 * MIB, 60, "the holes are gone")
+            self.assertEqual(cluster.call("DBSIZE"), 75_000)
+            run("assert(redis.call('GET', key) == (i % 8 == 0 and string.rep('v', 16)))")
+
+
 if __name__ == "__main__":
     main()
