@@ -16,6 +16,7 @@ if(NOT CMAKE_BUILD_TYPE)
 endif()
 
 set(RAFTKV_SANITIZE "" CACHE STRING "Sanitizers to build with: address, thread, or empty")
+set(RAFTKV_PGO "" CACHE STRING "The step of profile-guided optimization: generate, use, or empty")
 option(RAFTKV_FUZZ "Build the libFuzzer targets (needs clang)" OFF)
 
 list(APPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/scripts/cmake)
@@ -26,6 +27,9 @@ add_subdirectory(raft)
 add_subdirectory(resp)
 add_subdirectory(storage)
 add_subdirectory(server)
+if(RAFTKV_PGO)
+  add_compile_options(-Wno-missing-profile)  # only the server is trained
+endif()
 add_subdirectory(client)
 
 enable_testing()

@@ -1,15 +1,17 @@
 # raftkv-server and raftkv-cli on Debian 13. Build from the root of the repository:
 #   docker build -f docker/Dockerfile -t raftkv .
 # Another Debian 13 will do: --build-arg BASE=registry.example/debian:13
+# The server is optimized by a profile. --build-arg PRESET=release makes the ordinary build, which takes less time.
 ARG BASE=debian:13-slim
 FROM ${BASE} AS build
 WORKDIR /src
 COPY scripts/packages.txt scripts/lib.sh scripts/bootstrap.sh scripts/
-RUN scripts/bootstrap.sh build && rm -rf /var/lib/apt/lists/*
+RUN scripts/bootstrap.sh build pgo && rm -rf /var/lib/apt/lists/*
 COPY . .
-# The rest of build/ has gigabytes, which an engine would store with this step.
-RUN rm -rf build && scripts/build.sh release raftkv-server raftkv-cli \
-    && install -s -D -t /out build/raftkv-server build/raftkv-cli && rm -rf build
+ARG PRESET=pgo
+# The rest of the build folder has gigabytes, which an engine would store with this step.
+RUN rm -rf build* && scripts/build.sh "$PRESET" raftkv-server raftkv-cli \
+    && install -s -D -t /out build*/raftkv-server build*/raftkv-cli && rm -rf build*
 # The libraries that the binaries were linked with, as packages.
 RUN ldd /out/raftkv-server /out/raftkv-cli | awk '$3 ~ /^\// { print $3 }' | sort -u \
       | xargs -n 1 realpath | while read -r library; do \

@@ -23,9 +23,10 @@ name: raftkv
 
 x-node: &node
   image: raftkv:latest
-  build:
+  build: &build
     context: ..
     dockerfile: docker/Dockerfile
+    args: {PRESET: release} # a trial need not wait for the optimization by a profile
   # Right for a trial. But it also restarts a node whose disk did not keep a write (exit code 74), and Compose can't
   # leave one code out. For data that matter, see "In containers" in docs/operating/nodes.md.
   restart: unless-stopped
@@ -49,9 +50,7 @@ x-secret: &secret "--cluster_secret_file=/secret/cluster"
 services:
   secret:
     image: raftkv:latest
-    build:
-      context: ..
-      dockerfile: docker/Dockerfile
+    build: *build
     command: ["sh", "-c", "test -s /secret/cluster || (umask 077 && head -c 32 /dev/urandom | base64 > /secret/cluster)"]
     volumes: ["secret:/secret"]
   n1:

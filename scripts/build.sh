@@ -4,7 +4,8 @@
 #   scripts/build.sh [preset] [target ...]
 #
 # Presets: release (into build/, the default); dev (little optimization, so it compiles fastest), debug, asan, tsan,
-# coverage, clang, arm64 (into build-PRESET/).
+# coverage, clang, arm64, pgo (into build-PRESET/). Releases use pgo: it compiles the server twice, and runs three nodes
+# in between to record a profile (docs/reference/platforms.md).
 # Run scripts/bootstrap.sh first: it installs the packages that the build needs.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
@@ -15,8 +16,8 @@ case "${1:-}" in
 esac
 preset="${1:-release}"
 (($#)) && shift
-[[ "$preset" =~ ^(release|dev|debug|asan|tsan|coverage|clang|arm64)$ ]] ||
-  die "no preset '$preset': release, dev, debug, asan, tsan, coverage, clang or arm64"
+[[ "$preset" =~ ^(release|pgo|dev|debug|asan|tsan|coverage|clang|arm64)$ ]] ||
+  die "no preset '$preset': release, pgo, dev, debug, asan, tsan, coverage, clang or arm64"
 
 cd "$ROOT"
 dir="build-$preset"
@@ -35,6 +36,26 @@ This system has no apt, so install these with its package manager, with their he
 Or use a release's tarball, which needs no library, or containers: $COMPOSE_ADVICE"
   cat "$log" >&2
   die "cmake could not configure $dir (delete the folder if it was made by another generator)"
+fi
+
+# GCC finds a function's profile by the paths of its files, so both steps use the same folder.
+record_profile() {
+  say "Building an instrumented server, and recording its profile"
+  "$ROOT/scripts/bootstrap.sh" pgo
+  rm -rf "$dir/profiled" "$dir/training"
+  find "$dir" -name '*.gcda' -delete
+  cmake --preset pgo -DRAFTKV_PGO=generate >>"$log"
+  cmake --build --preset pgo -j "$(build_jobs)" --target raftkv-server
+  mkdir "$dir/training"
+  mv "$dir/raftkv-server" "$dir/training/"
+  RAFTKV_BUILD_DIR="$dir/training" RAFTKV_TIME_FACTOR=3 python3 -B -m scripts.bench.training
+  [[ -n "$(find "$dir/server" -name '*.gcda')" ]] || die "the instrumented server has written no profile"
+  cmake --preset pgo >>"$log"
+  touch "$dir/profiled"
+}
+if [[ "$preset" == pgo ]]; then
+  inputs=(CMakeLists.txt scripts/cmake scripts/bench/training.py base raft resp storage server)
+  [[ -e "$dir/profiled" && -z "$(find "${inputs[@]}" -newer "$dir/profiled")" ]] || record_profile
 fi
 targets=()
 (($#)) && targets=(--target "$@")

@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# Builds the Debian packages raftkv and raftkv-cli for this release of Debian, from the release build that the
-# tests run.
+# Builds the Debian packages raftkv and raftkv-cli for this release of Debian, from the build that
+# `scripts/test.sh --pgo` tests.
 #
 #   scripts/package.sh [FOLDER]     where the packages go; default: build-deb/
 #
-# With RAFTKV_BUILD_DIR=FOLDER nothing is compiled, and the programs in that folder are packaged.
+# With RAFTKV_BUILD_DIR=FOLDER nothing is compiled, and the programs in that folder are packaged. With nopgo or noopt in
+# DEB_BUILD_OPTIONS, the ordinary build is packaged.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
@@ -15,6 +16,11 @@ case "${1:-}" in
 esac
 out="$(absolute "${1:-$ROOT/build-deb}")"
 "$ROOT/scripts/bootstrap.sh" package
+if [[ -z "${RAFTKV_BUILD_DIR:-}" && ! " ${DEB_BUILD_OPTIONS:-} " =~ \ no(pgo|opt)\  ]]; then
+  "$ROOT/scripts/bootstrap.sh" build
+  "$ROOT/scripts/build.sh" pgo raftkv-server raftkv-cli
+  RAFTKV_BUILD_DIR="$ROOT/build-pgo"
+fi
 ensure_binaries
 
 # Debian's tools want debian/ at the top of the source, and write into the folder above it.

@@ -1,18 +1,20 @@
 #!/usr/bin/env bash
 # Builds raftkv-VERSION-linux-ARCH.tar.gz, whose programs are statically linked and need only a Linux kernel. They have
-# the object code of the release build that the tests run. Needs Debian 13, and its mirror for four source packages.
+# the object code that `scripts/test.sh --pgo` tests. Needs Debian 13, and its mirror for four source packages.
 #
-#   scripts/tarball.sh [--arm64] [FOLDER]     where the tarball goes; default: build-tarball/
+#   scripts/tarball.sh [--ordinary | --arm64] [FOLDER]     where the tarball goes; default: build-tarball/
 #
-#   --arm64   from the cross build in build-arm64/; see scripts/dev/platforms.sh
+#   --ordinary   from the build in build/, which is not optimized by a profile
+#   --arm64      from the cross build in build-arm64/, which is not either; see scripts/dev/platforms.sh
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 
-preset=release
-build="$ROOT/build"
+preset=pgo
+build="$ROOT/build-pgo"
 case "${1:-}" in
   -h | --help) usage; exit 0 ;;
+  --ordinary) preset=release build="$ROOT/build"; shift ;;
   --arm64) preset=arm64 build="$ROOT/build-arm64"; shift ;;
   -*) die "unknown argument '$1'; see --help" ;;
 esac

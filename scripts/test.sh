@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs missing packages, builds, and runs the tests.
 #
-#   scripts/test.sh [NAME ...] [--full | --extra] [--dev] [--asan] [--tsan] [--coverage]
+#   scripts/test.sh [NAME ...] [--full | --extra] [--dev] [--pgo] [--asan] [--tsan] [--coverage]
 #
 #   (nothing)         unit, contract and simulator tests, the rules for the source tree, and the integration tests,
 #                     with real processes. Needs no other server than Debian's Redis
@@ -11,6 +11,7 @@
 #                     for 10 seconds
 #   --extra           only what --full adds, without the longest tests and the fuzz targets; .ci/run uses it
 #   --dev             in the build that compiles fastest (build-dev/). Tests of speed may fail there
+#   --pgo             in the build that is released, which is optimized by a profile (build-pgo/)
 #   --asan, --tsan    with AddressSanitizer + UBSan; with ThreadSanitizer. Each takes an hour or more on two cores
 #   --coverage        with counters of executed lines, for scripts/dev/coverage.sh
 #
@@ -26,7 +27,7 @@ while (($#)); do
   case "$1" in
     -h | --help) usage; exit 0 ;;
     --full | --extra) level="${1#--}" ;;
-    --dev | --asan | --tsan | --coverage) presets+=("${1#--}") ;;
+    --dev | --pgo | --asan | --tsan | --coverage) presets+=("${1#--}") ;;
     -*) die "unknown argument '$1'; --help tells more" ;;
     *) names+=("$1") ;;
   esac

@@ -144,10 +144,10 @@ int main(int argc, char** argv) {
     return 0;
   }
   if (has_flag_argument(arguments, "version")) {
-    std::printf("raftkv-server version %s, peer protocol %u, cluster version %u\n",
+    std::printf("raftkv-server version %s, peer protocol %u, cluster version %u, %s build\n",
                 raftkv::server::kRaftkvVersion,
                 static_cast<unsigned>(raftkv::server::kPeerProtocolVersion),
-                raftkv::data::newest_cluster_version());
+                raftkv::data::newest_cluster_version(), raftkv::server::kRaftkvBuild);
     return 0;
   }
   // Logs and snapshots have all values, and the hashes of all passwords.

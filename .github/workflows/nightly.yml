@@ -39,6 +39,8 @@ jobs:
             run: scripts/dev/platforms.sh testing clang
           - name: tarball-and-mixed-cluster
             run: scripts/dev/platforms.sh tarball arm64 mixed
+          - name: pgo
+            run: scripts/test.sh --pgo
           - name: asan
             run: scripts/test.sh --asan
           - name: tsan

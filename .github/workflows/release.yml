@@ -19,14 +19,14 @@ jobs:
       image: debian:${{ matrix.debian }}
       # Tests mount small disks, and keep data in /dev/shm, which has 64 MB by default.
       options: --privileged --shm-size=4g
-    timeout-minutes: 90
+    timeout-minutes: 120
     steps:
       - name: Install git, which the checkout needs
         run: apt-get update -qq && apt-get install -qq -y --no-install-recommends git ca-certificates
       - uses: actions/checkout@v4
       - run: git config --global --add safe.directory "$PWD"
       - run: scripts/dev/release.sh "$GITHUB_REF_NAME" packages
-      - run: scripts/test.sh
+      - run: scripts/test.sh --pgo
       - name: Build and test the tarball
         if: matrix.debian == 13
         run: |

@@ -4,7 +4,10 @@ import os
 import platform
 import re
 import statistics
+import subprocess
 import sys
+
+from tests.harness.cluster import SERVER
 
 
 def progress(text):
@@ -12,9 +15,12 @@ def progress(text):
 
 
 def machine():
+    """The machine and the build that the figures are from."""
+    build = "PGO" if b"pgo build" in subprocess.check_output([SERVER, "--version"]) else "ordinary"
     with open("/proc/cpuinfo") as file:
         models = re.findall(r"^model name\s*: (.*)$", file.read(), re.MULTILINE)
-    return f"{len(os.sched_getaffinity(0))} cores ({models[0] if models else platform.machine()}), Linux {platform.release()}"
+    cores = f"{len(os.sched_getaffinity(0))} cores ({models[0] if models else platform.machine()})"
+    return f"{cores}, Linux {platform.release()}; {build} build"
 
 
 def spread(values, form=",.0f"):

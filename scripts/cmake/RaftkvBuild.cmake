@@ -112,9 +112,9 @@ function(raftkv_test folder)
 endfunction()
 
 # ccache needs these settings for precompiled headers. Paths in the source folder count as relative, so that
-# several checkouts share the cache.
+# several checkouts share the cache. But with PGO, GCC must see the same paths in both steps.
 find_program(CCACHE ccache)
-if(CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
+if(CCACHE AND NOT RAFTKV_PGO AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
   set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_COMMAND} -E env
     CCACHE_SLOPPINESS=pch_defines,time_macros,include_file_mtime,include_file_ctime
     CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1 ${CCACHE} CACHE STRING "" FORCE)
@@ -132,7 +132,7 @@ target_compile_options(raftkv_options INTERFACE
 # Replicas on different processors must compute the same results. By default, arm64 has an unsigned char, and fuses a
 # multiplication and an addition into one instruction that rounds once instead of twice.
 target_compile_options(raftkv_options INTERFACE -fsigned-char -ffp-contract=off)
-# Failed checks name their file. Without the checkout's path, the binaries are the same wherever they are built.
+# Failed checks name their file. Without the checkout's path, ordinary builds are the same wherever they are made.
 target_compile_options(raftkv_options INTERFACE -fmacro-prefix-map=${CMAKE_SOURCE_DIR}/=)
 # At -O2, GCC 12 gives false warnings about overlaps and bounds in its own std::string (bugs 105329, 105651).
 # The checks of clang and of the sanitizers stay on.
@@ -211,9 +211,27 @@ find_package(absl REQUIRED)
 find_package(Boost 1.81 CONFIG REQUIRED) # only the headers of Beast and JSON
 find_package(nlohmann_json REQUIRED)
 
-raftkv_add_profile(plain HEADERS <filesystem> <mutex> <thread>)
+# Profile-guided optimization (PGO) of the server's modules. scripts/build.sh takes both steps.
+add_library(raftkv_pgo INTERFACE)
+if(RAFTKV_PGO)
+  target_compile_definitions(raftkv_pgo INTERFACE RAFTKV_PGO)
+endif()
+if(RAFTKV_PGO STREQUAL "generate")
+  target_compile_options(raftkv_pgo INTERFACE -fprofile-generate -fprofile-update=atomic)
+  target_link_options(raftkv_pgo INTERFACE -fprofile-generate)
+elseif(RAFTKV_PGO STREQUAL "use")
+  # The counts of threads that still ran at the exit need not add up.
+  target_compile_options(raftkv_pgo INTERFACE -fprofile-use -fprofile-correction)
+  # By default GCC would optimize for size what the training has run rarely or never, but a user may run often.
+  target_compile_options(raftkv_pgo INTERFACE -fprofile-partial-training --param=hot-bb-count-fraction=1000000)
+  if(RAFTKV_HAS_MOLD)  # GNU ld keeps hot functions together by default
+    target_link_options(raftkv_pgo INTERFACE LINKER:-z,keep-text-section-prefix)
+  endif()
+endif()
+
+raftkv_add_profile(plain LINK raftkv_pgo HEADERS <filesystem> <mutex> <thread>)
 # For the modules in which speed matters most.
-raftkv_add_profile(hot OPTIONS $<$<CONFIG:Release>:-O3>)
+raftkv_add_profile(hot LINK raftkv_pgo OPTIONS $<$<CONFIG:Release>:-O3>)
 raftkv_add_profile(json LINK nlohmann_json::nlohmann_json HEADERS <random> <thread> <nlohmann/json.hpp>)
 # The tested code is in libraries, which are still optimized. To optimize the tests' own code would take longer than
 # it saves. Without the assertions, a test that reads past the end of a vector fails only in some runs.

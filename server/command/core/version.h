@@ -8,6 +8,12 @@ namespace raftkv::server {
 
 using resp::kRedisVersion;
 inline constexpr char kRaftkvVersion[] = "1.0.0";
+// Whether the server was optimized by a profile (docs/reference/platforms.md).
+#ifdef RAFTKV_PGO
+constexpr char kRaftkvBuild[] = "pgo";
+#else
+constexpr char kRaftkvBuild[] = "ordinary";
+#endif
 
 // Cluster clients follow MOVED only if the node reports this mode.
 inline constexpr char kClusterMode[] = "cluster";

@@ -52,6 +52,7 @@ void write_info_server(const InfoSource& source, InfoText& text) {
   text.field("redis_git_dirty", 0);
   text.field("redis_mode", source.client.standalone ? kStandaloneMode : kClusterMode);
   text.field("raftkv_version", kRaftkvVersion);
+  text.field("raftkv_build", kRaftkvBuild);
   text.field("os", operating_system());
   text.field("arch_bits", 8 * sizeof(void*));
   text.field("multiplexing_api", "epoll");

@@ -260,7 +260,7 @@ class Refusals(unittest.TestCase):
         for flag, words in (
             ("--help", ("data_dir", "read_mode")),
             ("-h", ("data_dir", "read_mode")),
-            ("--version", ("raftkv", "peer protocol ")),
+            ("--version", ("raftkv", "peer protocol ", " build")),
         ):
             result = run_server(flag)
             self.assertEqual(result.returncode, 0)

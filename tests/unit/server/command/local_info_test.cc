@@ -87,6 +87,7 @@ TEST(Info, HasEveryFieldThatToolsRead) {
   for (const char* name : {"redis_version",
                            "redis_mode",
                            "raftkv_version",
+                           "raftkv_build",
                            "run_id",
                            "process_id",
                            "tcp_port",
