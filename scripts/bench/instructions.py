@@ -31,6 +31,8 @@ class CountedNode(BenchNode):
 
     def arguments(self):
         options = ("--tool=callgrind", "--separate-threads=yes", "--instr-atstart=no", f"--callgrind-out-file={self.home}/profile")
+        # The server's sampling, twice a second, is not counted.
+        options += ("--toggle-collect=raftkv::server::Server::tick()", "--collect-atstart=yes")
         return ["valgrind", *options, f"--vgdb-prefix={self.home}/vgdb", self.cluster.launcher[-1], *super().arguments()[2:]]
 
     def callgrind(self, *command):
@@ -41,8 +43,8 @@ class CountedNode(BenchNode):
         self.callgrind("zero")
         began = time.monotonic()
         work()
-        seconds = time.monotonic() - began
         self.callgrind("dump")
+        seconds = time.monotonic() - began  # the count goes on until callgrind gets the command
         (path,) = Path(self.home).glob("profile.*-01")
         profile = path.read_bytes()
         path.unlink()
@@ -78,7 +80,7 @@ def send(connection, load, requests):
 
 
 def measure(program, flags, loads, requests):
-    """Yields for each load its name, the instructions for a command, the periodic ones that were subtracted, and the profile."""
+    """Yields for each load its name, the instructions for a command, how many of them may be periodic, and the profile."""
     with CountedCluster(program, flags) as cluster, connect(cluster) as connection:
         fill_strings(cluster, KEYS)
         for load in loads.values():
@@ -88,15 +90,15 @@ def measure(program, flags, loads, requests):
             send(connection, load, WARM_UP_REQUESTS)
             total, seconds, profile = cluster.leader.count(lambda: send(connection, load, requests))
             periodic, commands = idle / idle_s * seconds, requests * load.pipeline
-            yield name, (total - periodic) / commands, periodic / commands, profile
+            yield name, total / commands, periodic / commands, profile
 
 
 def run(flags, loads="", requests=500, baseline=None, profiles=None):
     """The instructions of the leader's main thread for a command, outside the kernel. Needs valgrind.
 
-    One client sends to three nodes, of which the leader runs under callgrind. Unlike a time, this count hardly depends on
-    the load of the machine: heartbeats are made rare, and what the idle leader executes in the same time is subtracted
-    ("periodic"). It still varies by a few percent, because events that arrive together share a turn of the loop."""
+    One client sends to three nodes, of which the leader runs under callgrind. Heartbeats are made rare, and the server's
+    sampling is not counted. Other periodic work is, so the count rises a little on a slow machine. "periodic" is what the idle
+    leader executes in the same time. It is only an upper bound, because under load that work shares its turns with requests."""
     if not shutil.which("valgrind"):
         raise SystemExit("valgrind is not installed")
     selected = chosen(LOADS, loads)
@@ -108,7 +110,7 @@ def run(flags, loads="", requests=500, baseline=None, profiles=None):
                 os.makedirs(profiles, exist_ok=True)
                 Path(profiles, name.replace(" ", "_") + suffix).write_bytes(profile)
     print(f"{machine()}; {requests} requests; instructions for a command.")
-    print_header("", "main thread", "periodic", *(("baseline", "to baseline") if baseline else ()))
+    print_header("", "main thread", "periodic, at most", *(("baseline", "to baseline") if baseline else ()))
     for name, ((ours, periodic), *others) in rows.items():
         compared = (cell for theirs, _ in others for cell in (f"{theirs:,.0f}", f"{ours / theirs:.3f}"))
         print_row(name, f"{ours:,.0f}", f"{periodic:,.0f}", *compared)
