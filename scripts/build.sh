@@ -40,15 +40,19 @@ fi
 
 # GCC finds a function's profile by the paths of its files, so both steps use the same folder.
 record_profile() {
-  say "Building an instrumented server, and recording its profile"
+  say "Building an instrumented server"
   "$ROOT/scripts/bootstrap.sh" pgo
   rm -rf "$dir/profiled" "$dir/training"
   find "$dir" -name '*.gcda' -delete
   cmake --preset pgo -DRAFTKV_PGO=generate >>"$log"
   cmake --build --preset pgo -j "$(build_jobs)" --target raftkv-server
+  say "Recording its profile on three local nodes; this takes a minute or two"
   mkdir "$dir/training"
   mv "$dir/raftkv-server" "$dir/training/"
-  RAFTKV_BUILD_DIR="$dir/training" RAFTKV_TIME_FACTOR=3 python3 -B -m scripts.bench.training
+  RAFTKV_BUILD_DIR="$dir/training" RAFTKV_TIME_FACTOR=3 python3 -B -m scripts.bench.training ||
+    die "the training has failed. It runs three servers on the loopback interface; if that is impossible here, use the \
+ordinary build (docs/reference/platforms.md)"
+  rm -r "$dir/training"
   [[ -n "$(find "$dir/server" -name '*.gcda')" ]] || die "the instrumented server has written no profile"
   cmake --preset pgo >>"$log"
   touch "$dir/profiled"

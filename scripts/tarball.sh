@@ -18,6 +18,7 @@ case "${1:-}" in
   --arm64) preset=arm64 build="$ROOT/build-arm64"; shift ;;
   -*) die "unknown argument '$1'; see --help" ;;
 esac
+(($# <= 1)) || die "give the option before the folder; see --help"
 out="$(absolute "${1:-$ROOT/build-tarball}")"
 grep -qsx VERSION_CODENAME=trixie /etc/os-release || die "needs Debian 13: scripts/dev/bare_debian.sh runs a command in one"
 "$ROOT/scripts/bootstrap.sh" build tarball

@@ -73,7 +73,7 @@ OPTIONS = {
     "nodes": (positive(int), "N", "the size of the cluster"),
     "keys": (positive(int), "N", "how many different keys there are"),
     "peer": (program, "PROGRAM", "the server to compare with; default: Valkey if it is installed, else Debian's Redis"),
-    "baseline": (program, "SERVER", "the raftkv-server of another build, which takes turns with this one"),
+    "baseline": (program, "SERVER", "the raftkv-server of another build, to compare with"),
     "json": (output_file, "FILE", "also save the figures of all runs"),
     "saved": (str, "FILE", "measure nothing, and use the figures of an earlier --json"),
     "chart": (output_file, "FILE", "also draw the ratios as SVG"),

@@ -79,12 +79,13 @@ build_image() {
   if [[ "${base[*]}" == *localhost/raftkv-debian:13 ]] && ! podman image exists localhost/raftkv-debian:13; then
     make_debian
   fi
-  # With this cache the next build compiles only changed files.
+  # The ordinary build, as in the Compose file. With this cache the next build compiles only changed files.
   local cache="${XDG_CACHE_HOME:-$HOME/.cache}/raftkv-image"
   mkdir -p "$cache"
   say "== The image"
   # Podman's own image format can't hold the health check.
-  podman build --format docker --volume "$cache:/root/.cache/ccache" "${base[@]}" -f "$ROOT/docker/Dockerfile" -t raftkv "$ROOT"
+  podman build --format docker --volume "$cache:/root/.cache/ccache" "${base[@]}" --build-arg PRESET=release \
+    -f "$ROOT/docker/Dockerfile" -t raftkv "$ROOT"
 }
 
 # within SECONDS ERROR COMMAND...: repeats the command until it succeeds. After so many seconds, fails with ERROR.
