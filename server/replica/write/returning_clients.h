@@ -26,8 +26,8 @@ namespace raftkv::server {
 
 class ReturningClients {
  public:
-  // A batch waits for clients for up to `delay_us_max`, or three times as long for a crowd that
-  // keeps returning. 0: no batch waits.
+  // A batch waits for clients for up to `delay_us_max`, or three times as long while many
+  // keep returning. 0: no batch waits.
   explicit ReturningClients(uint64_t delay_us_max) : delay_us_max_(delay_us_max) {}
 
   // Records a client's first write in a batch. `previous`: the batch of its last write, or 0.
