@@ -3,22 +3,22 @@
 #   redis-cli -p 6379 SET x 42
 #   xdg-open http://127.0.0.1:8001/       # the status page; /metrics is for Prometheus
 #
-# Ports 6379 to 6383 of the host lead to the nodes one by one; there each of them is one Redis, whoever leads. If
-# the host has a Redis of its own, give others in "ports" below.
+# Host ports 6379 to 6383 map to nodes n1 to n5. On these ports, every node behaves like a standalone Redis server,
+# whichever node is the leader. If Redis is already running on the host, change the host ports under "ports" below.
 #
-# Ports 26379 to 26383 answer like Redis Sentinels, for the master "mymaster". They give out the ports of the host.
-# For clients in the containers' network, remove the two flags --*_announce of each node.
+# Ports 26379 to 26383 emulate Redis Sentinel, with the master name "mymaster". They advertise the host ports.
+# For clients inside the container network, remove both --*_announce flags from each node.
 #
-# Ports 8001 to 8005 lead to the status pages of the nodes. Each node uses the same port inside of its container, so
+# Ports 8001 to 8005 serve the nodes' status pages. Each node uses the same port number inside its container, so
 # that the links between the pages work.
 #
-# There is no password, so all ports are published on 127.0.0.1 only. Before you publish them on other addresses, add
-# --requirepass_file to each node: the password is then needed for clients and for the pages.
+# No password is set, so all ports are published on 127.0.0.1 only. Before publishing them on other addresses, add
+# --requirepass_file to each node. Both clients and the status pages then require the password.
 #
-# Clients are sent to the leader by the name that --cluster gives it (n1 ... n5), so cluster-aware
-# clients run in this network too; ports 7001 to 7005 of the host lead to the nodes one by one.
+# Host ports 7001 to 7005 map to the nodes' cluster ports. These redirect clients to the leader by its host name in
+# --cluster (n1 ... n5), so cluster-aware clients must run inside the container network.
 #
-# The nodes know each other by a secret, which the service "secret" makes at the first start.
+# The nodes authenticate each other with a shared secret, which the "secret" service generates on first start.
 name: raftkv
 
 x-node: &node
@@ -26,9 +26,9 @@ x-node: &node
   build: &build
     context: ..
     dockerfile: docker/Dockerfile
-    args: {PRESET: release} # a trial need not wait for the optimization by a profile
-  # Right for a trial. But it also restarts a node whose disk did not keep a write (exit code 74), and Compose can't
-  # leave one code out. For data that matter, see "In containers" in docs/operating/nodes.md.
+    args: {DEB_BUILD_OPTIONS: nopgo} # skips the slow profile-guided build, which a trial does not need
+  # Fine for a trial, but it also restarts a node after a failed disk write (exit code 74), because Compose cannot
+  # exclude an exit code. For production data, see "In containers" in docs/operating/nodes.md.
   restart: unless-stopped
   stop_grace_period: 15s
   ulimits:
@@ -43,7 +43,7 @@ x-standalone: &standalone "--standalone_listen=0.0.0.0:6379"
 
 x-sentinel: &sentinel "--sentinel_listen=0.0.0.0:26379"
 
-x-memory: &memory "--maxmemory=8%" # five nodes share one machine's
+x-memory: &memory "--maxmemory=8%" # five nodes share one machine's memory
 
 x-secret: &secret "--cluster_secret_file=/secret/cluster"
 

@@ -39,6 +39,7 @@ jobs:
           path: build-release/raftkv*
 
   image:
+    needs: packages
     strategy:
       matrix:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
@@ -46,11 +47,15 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
+      - uses: actions/download-artifact@v4
+        with:
+          name: debian-13-${{ matrix.runner }}
+          path: build-release
       - run: scripts/dev/release.sh "$GITHUB_REF_NAME" image
       - uses: actions/upload-artifact@v4
         with:
           name: image-${{ matrix.runner }}
-          path: build-release/raftkv*
+          path: build-release/raftkv-image-*
 
   release:
     needs: [packages, image]

@@ -26,11 +26,11 @@ while (($#)); do
     --debootstrap) base=(--build-arg BASE=localhost/raftkv-debian:13); shift ;;
     --built) built=true; shift ;;
     --keep) keep=true; shift ;;
-    *) die "unknown argument '$1'; --help tells more" ;;
+    *) die "unknown argument '$1'; see --help" ;;
   esac
 done
 for program in podman podman-compose runc curl; do
-  command -v "$program" >/dev/null || die "$program is missing; --help tells which packages this needs"
+  command -v "$program" >/dev/null || die "$program is missing; see --help for the required packages"
 done
 
 nodes=(1 2 3 4 5)
@@ -84,7 +84,7 @@ build_image() {
   mkdir -p "$cache"
   say "== The image"
   # Podman's own image format can't hold the health check.
-  podman build --format docker --volume "$cache:/root/.cache/ccache" "${base[@]}" --build-arg PRESET=release \
+  podman build --format docker --volume "$cache:/root/.cache/ccache" "${base[@]}" --build-arg DEB_BUILD_OPTIONS=nopgo \
     -f "$ROOT/docker/Dockerfile" -t raftkv "$ROOT"
 }
 
