@@ -32,20 +32,22 @@ bool is_host(std::string_view text) {
 Result<Address> parse_address(std::string_view text) {
   // The error does not quote `text`, which may contain a password.
   if (text.contains("://") || text.contains('@')) {
-    return std::unexpected("give an address as host:port, without a user or a password");
+    return std::unexpected("specify the address as host:port, without a username or password");
   }
   const size_t colon = text.rfind(':');
   if (colon == std::string_view::npos || colon == 0) {
-    return std::unexpected(fmt::format("'{}' is not an address of the form host:port", text));
+    return std::unexpected(fmt::format("invalid address '{}': expected host:port", text));
   }
   std::string_view host = text.substr(0, colon);
   if (host.starts_with('[') && host.ends_with(']')) host = host.substr(1, host.size() - 2);
   uint16_t port = 0;
   if (!parse_number(text.substr(colon + 1), port) || port == 0) {
-    return std::unexpected(fmt::format("the port in '{}' is not a number from 1 to 65535", text));
+    return std::unexpected(
+        fmt::format("invalid port in '{}': expected a number from 1 to 65535", text));
   }
   if (!is_host(host)) {
-    return std::unexpected(fmt::format("the host in '{}' is not a name or an IP address", text));
+    return std::unexpected(
+        fmt::format("invalid host in '{}': expected a hostname or an IP address", text));
   }
   return Address{.host = std::string(host), .port = port};
 }

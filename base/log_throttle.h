@@ -5,6 +5,8 @@
 #include <string>
 #include <string_view>
 
+#include "base/plural.h"
+
 namespace raftkv {
 
 // Allows a new line at most once a second, and a repeated one once in 30 seconds. Counts the
@@ -21,7 +23,7 @@ class LogThrottle {
       ++suppressed_;
       return false;
     }
-    suffix_ = suppressed_ == 0 ? "" : " (" + std::to_string(suppressed_) + " lines held back)";
+    suffix_ = suppressed_ == 0 ? "" : " (" + plural(suppressed_, "message") + " suppressed)";
     has_logged_ = true;
     suppressed_ = 0;
     last_text_ = text;

@@ -34,7 +34,7 @@ inline Result<std::string> read(const std::string& path) {
     return std::unexpected(std::generic_category().message(errno != 0 ? errno : EIO));
   }
   text.resize(static_cast<size_t>(stream.gcount()));
-  if (text.size() > kBytesMax) return std::unexpected("a file of settings has 1 MiB at most");
+  if (text.size() > kBytesMax) return std::unexpected("the settings file is larger than 1 MiB");
   return text;
 }
 
@@ -72,7 +72,7 @@ inline Result<Line> parse_line(std::string_view line) {
   const size_t equals = words.find('=');
   const std::string_view name = trimmed(words.substr(0, equals));
   if (equals == std::string_view::npos || name.find_first_of(" \t") != std::string_view::npos) {
-    return std::unexpected("a setting is written as 'name = value'");
+    return std::unexpected("invalid syntax: expected 'name = value'");
   }
   return Line{.number = 0,
               .name = std::string(name),
@@ -93,7 +93,7 @@ inline Result<std::vector<Line>> parse(const std::string& path, std::string_view
     if (setting->name.empty() && setting->value.empty()) continue;
     const auto before = std::ranges::find(settings, setting->name, &Line::name);
     if (before != settings.end()) {
-      return wrong(fmt::format("{} is already set in line {}", setting->name, before->number));
+      return wrong(fmt::format("{} is already set on line {}", setting->name, before->number));
     }
     setting->number = number;
     settings.push_back(std::move(*setting));

@@ -102,7 +102,7 @@ class WireReader {
   explicit WireReader(std::string_view bytes) : bytes_(bytes) {}
 
   uint8_t byte(const char* what) {
-    if (bytes_.empty()) return fail("ends before ", what);
+    if (bytes_.empty()) return fail("unexpected end of data while reading ", what);
     const auto value = static_cast<uint8_t>(bytes_.front());
     bytes_.remove_prefix(1);
     return value;
@@ -111,18 +111,18 @@ class WireReader {
   uint64_t varint(const char* what) {
     uint64_t value = 0;
     for (size_t i = 0; i < kVarintBytesMax; i++) {
-      if (i >= bytes_.size()) return fail("ends before ", what);
+      if (i >= bytes_.size()) return fail("unexpected end of data while reading ", what);
       const auto byte = static_cast<uint8_t>(bytes_[i]);
-      if (i == kVarintBytesMax - 1 && byte > 1) return fail("too large a number: ", what);
+      if (i == kVarintBytesMax - 1 && byte > 1) return fail("integer overflow in ", what);
       value |= uint64_t{byte & 0x7fU} << (7 * i);
       if (byte < 0x80) {
         // A trailing zero byte is refused, so that each number has only one encoding.
-        if (byte == 0 && i > 0) return fail("a number with needless bytes: ", what);
+        if (byte == 0 && i > 0) return fail("overlong integer encoding in ", what);
         bytes_.remove_prefix(i + 1);
         return value;
       }
     }
-    return fail("too large a number: ", what);
+    return fail("integer overflow in ", what);
   }
 
   uint64_t fixed64(const char* what) { return load_little_endian(take(sizeof(uint64_t), what)); }
@@ -130,13 +130,13 @@ class WireReader {
   // One byte with `count` flags.
   uint8_t flags(size_t count, const char* what) {
     const uint8_t value = byte(what);
-    if (value >> count != 0) return fail("unknown flags: ", what);
+    if (value >> count != 0) return fail("unknown bits set in ", what);
     return value;
   }
 
   std::string_view take(uint64_t size, const char* what) {
     if (size > bytes_.size()) {
-      fail("ends before ", what);
+      fail("unexpected end of data while reading ", what);
       return {};
     }
     const std::string_view taken = bytes_.substr(0, size);

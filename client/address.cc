@@ -29,10 +29,12 @@ Result<> parse_url_login(std::string_view login, Urls& urls) {
   const size_t colon = login.find(':');
   const auto user = percent_decoded(login.substr(0, colon == login.npos ? 0 : colon));
   const auto password = percent_decoded(login.substr(colon + 1));
-  if (!user || !password) return std::unexpected("write a % in a user or a password as %25");
+  if (!user || !password)
+    return std::unexpected(
+        "invalid percent-encoding in URL; encode a literal % in a user name or password as %25");
   const bool named_before = !urls.user.empty() || !urls.password.empty();
   if (named_before && (urls.user != *user || urls.password != *password)) {
-    return std::unexpected("all URLs must have the same user and password");
+    return std::unexpected("all URLs must use the same user name and password");
   }
   urls.user = *user;
   urls.password = *password;
@@ -53,7 +55,10 @@ Result<Urls> split_urls(std::string_view text) {
       if (one.ends_with('/')) one.remove_suffix(1);
     }
     if (const size_t at = one.rfind('@'); at != one.npos) {
-      if (!is_url) return std::unexpected("a password needs a URL, in which a comma is %2C");
+      if (!is_url)
+        return std::unexpected(
+            "credentials can only be specified in a redis:// or rediss:// URL; encode any comma in "
+            "the user name or password as %2C");
       RAFTKV_TRY(parse_url_login(one.substr(0, at), urls));
       one.remove_prefix(at + 1);
     }
@@ -70,11 +75,11 @@ Result<std::vector<Address>> parse_addresses(std::string_view text) {
     if (one.empty()) continue;
     auto address = RAFTKV_TRY(parse_address(one));
     if (std::find(addresses.begin(), addresses.end(), address) != addresses.end()) {
-      return std::unexpected(fmt::format("{} is named twice", address.to_string()));
+      return std::unexpected(fmt::format("{} is listed more than once", address.to_string()));
     }
     addresses.push_back(std::move(address));
   }
-  if (addresses.empty()) return std::unexpected("no address is given");
+  if (addresses.empty()) return std::unexpected("no address specified");
   return addresses;
 }
 

@@ -182,9 +182,9 @@ Task<void> ClusterClient::attempt(IoLoop& loop, NodeGroup& group, Address target
       exchange.record_error(target, error);
       // A command that was not sent to its last byte can't have been executed.
       for (; n < open.size() && ends[n] <= connection.sent_bytes(); ++n) {
-        exchange.mark_outcome_unknown(
-            open[n], fmt::format("{} did not answer after the command was sent: {}",
-                                 target.to_string(), error));
+        exchange.mark_outcome_unknown(open[n],
+                                      fmt::format("the command was sent, but {} did not reply: {}",
+                                                  target.to_string(), error));
       }
       group.drop_connection(target);
       co_return;

@@ -16,7 +16,7 @@ namespace raftkv::client {
 namespace {
 
 constexpr const char* kTimedOut = "timed out";
-constexpr const char* kClosedByNode = "closed by the node";
+constexpr const char* kClosedByNode = "connection closed by the server";
 
 std::vector<std::string>& process_auth_command() {
   static std::vector<std::string> login;
@@ -119,8 +119,8 @@ Task<Result<Connection>> Connection::open(IoLoop& loop, Address address, Deadlin
   if (error != 0) co_return std::unexpected(error_text(error));
   if (tls.context) {
     connection.tls_ =
-        tls::Session::connect(tls.context, tls.server_name.empty() ? address.host : tls.server_name,
-                              tls.insecure ? tls::Verify::kNo : tls::Verify::kYes);
+        tls::Stream::connect(tls.context, tls.server_name.empty() ? address.host : tls.server_name,
+                             tls.insecure ? tls::Verify::kNo : tls::Verify::kYes);
     const auto done = co_await connection.handshake(loop, deadline);
     if (!done && failure != nullptr) *failure = connection.failure();
     if (!done) co_return std::unexpected("TLS: " + done.error().text);
@@ -147,7 +147,7 @@ Task<Result<>> Connection::handshake(IoLoop& loop, Deadline deadline) {
     const short wanted = static_cast<short>(sent ? POLLIN : POLLIN | POLLOUT);
     const short ready = co_await loop.ready(context_->fd, wanted, deadline);
     if (ready == 0 || Clock::now() >= deadline) {
-      co_return std::unexpected("no handshake in time; perhaps the server has TLS off");
+      co_return std::unexpected("handshake timed out; the server may not have TLS enabled");
     }
   }
 }
@@ -217,7 +217,8 @@ std::optional<Result<Reply>> Connection::received() {
   }
   void* raw = nullptr;
   if (redisGetReplyFromReader(context_.get(), &raw) != REDIS_OK) {
-    return std::unexpected(fmt::format("not the Redis protocol: {}", context_->errstr));
+    return std::unexpected(
+        fmt::format("the reply is not valid Redis protocol: {}", context_->errstr));
   }
   if (raw == nullptr) return std::nullopt;
   const std::unique_ptr<void, decltype(&freeReplyObject)> owned(raw, &freeReplyObject);
@@ -253,7 +254,7 @@ bool Connection::has_output() const {
 void Connection::send_some() {
   while (closed_.empty() && send_records() && !out_.empty()) {
     const std::string_view rest = std::string_view(out_).substr(out_sent_);
-    size_t sent = std::min(rest.size(), tls::Session::kBatchBytes);
+    size_t sent = std::min(rest.size(), tls::Stream::kBatchBytes);
     if (tls_ == nullptr) {
       sent = send_bytes(rest);
     } else if (!tls_->encrypt(rest.substr(0, sent))) {
@@ -303,7 +304,7 @@ void Connection::read_raw() {
 
 // Drains the TLS session, because poll() does not report input that is buffered there.
 void Connection::decrypt_some() {
-  std::array<char, tls::Session::kBatchBytes> buffer;
+  std::array<char, tls::Stream::kBatchBytes> buffer;
   do {
     const size_t bytes = tls_->read(context_->fd, buffer);
     received_data_ |= bytes != 0;

@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "base/error.h"
-#include "base/tls/session.h"
+#include "base/tls/stream.h"
 #include "client/address.h"
 #include "client/io_loop.h"
 #include "client/reply.h"
@@ -124,8 +124,8 @@ class Connection {
   void decrypt_some();
 
   std::unique_ptr<redisContext, Close> context_;
-  std::unique_ptr<tls::Session> tls_;  // null: plain text
-  std::string out_;                    // queued bytes, of which the first out_sent_ are sent
+  std::unique_ptr<tls::Stream> tls_;  // null: plain text
+  std::string out_;                   // queued bytes, of which the first out_sent_ are sent
   size_t out_sent_ = 0;
   uint64_t appended_bytes_ = 0;
   uint64_t sent_bytes_ = 0;

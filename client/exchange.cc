@@ -61,9 +61,10 @@ bool ClusterClient::Exchange::has_unexecuted_write(const NodeGroup& group) const
 
 void ClusterClient::Exchange::fail(size_t i, const std::string& error) {
   const std::string& unknown = states_[i].unknown_reason;
-  settle(i, std::unexpected(unknown.empty() ? Error{ErrorCode::kErrorReply, error}
-                                            : Error{ErrorCode::kOutcomeUnknown,
-                                                    fmt::format("{}; then {}", unknown, error)}));
+  settle(i, std::unexpected(unknown.empty()
+                                ? Error{ErrorCode::kErrorReply, error}
+                                : Error{ErrorCode::kOutcomeUnknown,
+                                        fmt::format("{}; the retry failed: {}", unknown, error)}));
 }
 
 void ClusterClient::Exchange::fail_once_commands(const NodeGroup& group, const std::string& error) {
@@ -142,7 +143,7 @@ bool ClusterClient::Exchange::on_reply(size_t i, Reply& reply, const Address& no
       settle(i, std::unexpected(Error{ErrorCode::kErrorReply, reply.text}));
       return true;
     case ErrorClass::kUnknown:
-      mark_outcome_unknown(i, fmt::format("{} answered: {}", node.to_string(), reply.text));
+      mark_outcome_unknown(i, fmt::format("{} replied: {}", node.to_string(), reply.text));
       return false;
     case ErrorClass::kNoSession:
       if (states_[i].number.given()) {
@@ -218,10 +219,9 @@ void ClusterClient::Exchange::give_up(std::chrono::milliseconds timeout) {
   for (size_t i = 0; i < states_.size(); ++i) {
     if (states_[i].settled) continue;
     if (!states_[i].unknown_reason.empty()) {
-      settle(i,
-             std::unexpected(Error{ErrorCode::kOutcomeUnknown,
-                                   fmt::format("{}; repeating it gave no answer within {} ms ({})",
-                                               states_[i].unknown_reason, ms, nodes)}));
+      settle(i, std::unexpected(Error{ErrorCode::kOutcomeUnknown,
+                                      fmt::format("{}; retries received no reply within {} ms ({})",
+                                                  states_[i].unknown_reason, ms, nodes)}));
     } else if (!reached_a_node_) {
       settle(i, std::unexpected(
                     Error{ErrorCode::kUnreachable,
@@ -229,7 +229,7 @@ void ClusterClient::Exchange::give_up(std::chrono::milliseconds timeout) {
     } else {
       settle(i, std::unexpected(
                     Error{ErrorCode::kTimedOut,
-                          fmt::format("no leader answered within {} ms ({})", ms, nodes)}));
+                          fmt::format("no leader responded within {} ms ({})", ms, nodes)}));
     }
   }
 }

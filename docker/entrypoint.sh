@@ -1,9 +1,9 @@
 #!/bin/sh
-# Runs the server with the container's arguments, as process 1, so that its signals arrive.
+# Runs the server with the container's arguments, as PID 1 so that it receives the container's signals.
 #
-#   docker run raftkv                       one node, clients on port 7001, its page on 8001
-#   docker run raftkv --node_id=2 ...       the server's own flags
-#   docker run raftkv raftkv-cli status ... another program
+#   docker run raftkv                       a single node: clients on port 7001, status page on port 8001
+#   docker run raftkv --node_id=2 ...       pass flags to the server
+#   docker run raftkv raftkv-cli status ... run another program
 set -eu
 
 case "${1:-}" in
@@ -11,7 +11,7 @@ case "${1:-}" in
   *) exec "$@" ;;
 esac
 
-# Beside a Service named raftkv, Kubernetes sets such variables to tcp://HOST:PORT.
+# If a Service named raftkv exists, Kubernetes sets variables such as RAFTKV_PORT to tcp://HOST:PORT.
 port() {
   case "$1" in
     "" | *[!0-9]*) echo "$2" ;;
@@ -19,13 +19,13 @@ port() {
   esac
 }
 
-# A socket for IPv6 takes IPv4, too. The scope 00 is that of a global address.
+# An IPv6 socket also accepts IPv4 connections. Scope 00 marks a global address.
 any=0.0.0.0
 if grep -qsE '^([0-9a-f]+ ){3}00 ' /proc/net/if_inet6; then any='[::]'; fi
 
-# Nobody outside of a container reaches its loopback address, and in protected mode the server would answer nobody
-# else. So the container's network decides who may connect, and --requirepass_file, for clients and for HTTP. If a
-# flag is given again in "$@", that value counts.
+# Protected mode serves only loopback clients, and the loopback address is unreachable from outside the container.
+# Access for clients and HTTP is therefore controlled by the container's network and by --requirepass_file. A flag
+# in "$@" overrides the value set here.
 exec raftkv-server \
   --protected_mode=false \
   --data_dir=/data/raftkv \

@@ -1,4 +1,4 @@
-"""Makes the manual pages and the completion for bash from what the programs print, which comes from their tables.
+"""Generates the man pages and bash completions from the help output of the programs.
 
     manuals.py BUILD_DIR OUT_DIR
 """
@@ -14,11 +14,12 @@ FLAG = re.compile(r"^  (--\w+=?)", re.MULTILINE)
 COMMAND = re.compile(r"^  ([a-z]+(?: [a-z]+)?)  +(\S.*)", re.MULTILINE)
 
 CONF_DESCRIPTION = """\
-The service reads /etc/raftkv/raftkv.conf. Each line is 'name = value', and # begins a comment. Sizes may have the
-units KiB, MiB and GiB. An unknown name or a wrong value is an error; raftkv-server --check_config finds it.
+The service reads /etc/raftkv/raftkv.conf. Each line has the form 'name = value', and # starts a comment. Sizes accept the
+units KiB, MiB and GiB. An unknown name or an invalid value is an error; use raftkv-server --check_config to validate the file.
 
-Settings that can change while the node runs take effect after systemctl reload raftkv, the others after a restart.
-A default with (*) is halved if the process may use less than 3 GiB of memory, and again below 1.5 GiB and below 768 MiB.
+Settings that can be changed at runtime take effect after systemctl reload raftkv. All others require a restart.
+A default marked (*) is halved if less than 3 GiB of memory is available to the process, and halved again below 1.5 GiB and
+below 768 MiB.
 """
 
 SERVER_COMPLETION = """\
@@ -89,7 +90,7 @@ def commands_of(helps):
     """Flags that all commands have are listed once."""
     entries = {name: re.findall(r"^  --.*\n(?:      .*\n)+", text, re.MULTILINE) for name, text in helps.items()}
     common = [entry for entry in entries["status"] if sum(entry in each for each in entries.values()) > len(helps) / 2]
-    yield from body_of("Flags of all commands:\n" + "".join(common))
+    yield from body_of("Common flags:\n" + "".join(common))
     yield ".SH COMMANDS"
     for name, text in helps.items():
         yield f".SS {name}"
@@ -105,7 +106,7 @@ def settings_of(markdown):
     for row in re.findall(r"^\| `.*", of_one_node, re.MULTILINE):
         plain = re.sub(r"\[(.*?)\]\(.*?\)", r"\1", row).replace("`", "").replace("\\*", "*")
         name, _, default, limits, unit, changes, meaning = (cell.strip() for cell in plain.split("|")[1:-1])
-        facts = {"Default": default, "Limits": limits, "Unit": unit, "Changes": changes}
+        facts = {"Default": default, "Range": limits, "Unit": unit, "Changeable": changes}
         yield from (".TP", rf"\fB{name}\fR", roff(meaning), ".br")
         yield roff(" ".join(f"{label}: {value}." for label, value in facts.items() if value))
 
@@ -133,7 +134,7 @@ def main(build, out):
         "raftkv-server.1": program_page("raftkv-server", version, server_help),
         "raftkv-cli.1": program_page("raftkv-cli", version, cli_help, commands_of(helps)),
         "raftkv-recover.8": program_page("raftkv-recover", version, printed(Path(__file__).resolve().with_name("raftkv-recover"), "--help")),
-        "raftkv.conf.5": page("raftkv.conf", version, "the settings of a RaftKV node", settings),
+        "raftkv.conf.5": page("raftkv.conf", version, "settings file for a RaftKV node", settings),
         "raftkv-server": SERVER_COMPLETION.replace("@FLAGS@", " ".join(FLAG.findall(server_help))),
         "raftkv-cli": cli_completion(helps),
     }

@@ -1,9 +1,9 @@
 #!/bin/sh
 # ExecReload= of raftkv.service. Sends SIGHUP to the process $1 and waits for the outcome, so that `systemctl reload`
-# returns when the new settings are in force, and fails if the node has refused them.
+# returns once the new settings are in effect, and fails if the node rejects them.
 set -eu
 
-# The node creates this file after each SIGHUP. It is empty, or has the error.
+# The node creates this file after each SIGHUP. It is empty on success, and otherwise contains the error.
 result="$RUNTIME_DIRECTORY/reload-result"
 rm -f "$result"
 kill -HUP "$1"
@@ -11,7 +11,7 @@ tenths=600
 until [ -e "$result" ]; do
   tenths=$((tenths - 1))
   if [ "$tenths" -eq 0 ] || ! kill -0 "$1" 2>/dev/null; then
-    echo "The node has not answered SIGHUP. If it is busy, it will still reload." >&2
+    echo "The node did not respond to SIGHUP. If it is just busy, it will reload its settings later." >&2
     exit 1
   fi
   sleep 0.1

@@ -128,7 +128,8 @@ Append parse_append(WireReader& in) {
   body.commit = in.varint("the commit index");
   const uint64_t count = in.varint("the number of entries");
   // The count may be false, and must not make this allocate more than the received bytes can hold.
-  if (count > in.rest().size() / kEntryBytesMin) in.fail("ends before ", "its entries");
+  if (count > in.rest().size() / kEntryBytesMin)
+    in.fail("unexpected end of data while reading ", "the entries");
   if (in.failed()) return body;
   body.entries.reserve(count);
   for (uint64_t i = 0; i < count && !in.failed(); i++) body.entries.push_back(parse_log_entry(in));
@@ -140,8 +141,8 @@ AppendReply parse_append_reply(WireReader& in) {
   body.accepted = in.flags(1, "an append reply's flags") != 0;
   body.match = in.varint("the match index");
   body.rejected_prev = in.varint("the rejected index");
-  body.hint_index = in.varint("the hinted index");
-  body.hint_term = in.varint("the hinted term");
+  body.hint_index = in.varint("the index hint");
+  body.hint_term = in.varint("the term hint");
   return body;
 }
 
@@ -157,14 +158,14 @@ HeartbeatReply parse_heartbeat_reply(WireReader& in) {
   HeartbeatReply body;
   body.round = in.varint("the round");
   body.last_index = in.varint("the last index");
-  body.shorter_lease_us = in.varint("the shorter lease");
+  body.shorter_lease_us = in.varint("the lease limit");
   return body;
 }
 
 ReadReply parse_read_reply(WireReader& in) {
   ReadReply body;
   body.refused = in.flags(1, "a read reply's flags") != 0;
-  body.number = in.varint("the read's number");
+  body.number = in.varint("the read request number");
   body.index = in.varint("the read index");
   return body;
 }
@@ -193,13 +194,13 @@ void parse_message_body(Kind kind, WireReader& in, Message& message) {
       message.body = TimeoutNow{};
       return;
     case Kind::kReadRequest:
-      message.body = ReadRequest{.number = in.varint("the read's number")};
+      message.body = ReadRequest{.number = in.varint("the read request number")};
       return;
     case Kind::kReadReply:
       message.body = parse_read_reply(in);
       return;
     case Kind::kSideMessage: {
-      const uint64_t size = in.varint("a side message's length");
+      const uint64_t size = in.varint("the length of an auxiliary message");
       message.body = SideMessage{.bytes = std::string(in.take(size, "a side message"))};
       return;
     }
@@ -224,11 +225,11 @@ Result<Message> decode_message(std::string_view bytes) {
   message.to = in.varint("the receiver");
   message.term = in.varint("the term");
   message.time_us = in.varint("the sender's time");
-  const uint8_t kind = in.byte("the kind of message");
+  const uint8_t kind = in.byte("the message type");
   if (!in.failed()) parse_message_body(static_cast<Kind>(kind), in, message);
   if (in.failed()) return std::unexpected(in.error());
   if (!in.rest().empty()) {
-    return std::unexpected(std::to_string(in.rest().size()) + " bytes too many");
+    return std::unexpected("unexpected trailing bytes: " + std::to_string(in.rest().size()));
   }
   return message;
 }

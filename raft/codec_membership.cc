@@ -31,8 +31,8 @@ void put_membership(const Membership& membership, std::string& out) {
 
 std::vector<NodeId> parse_node_ids(WireReader& in, size_t count_max) {
   std::vector<NodeId> ids;
-  const uint64_t count = in.varint("a number of members");
-  if (count > count_max) in.fail("a membership of ", "too many");
+  const uint64_t count = in.varint("the number of members");
+  if (count > count_max) in.fail("the membership has ", "too many members");
   for (uint64_t i = 0; i < count && !in.failed(); i++) ids.push_back(in.varint("a member"));
   return ids;
 }
@@ -44,7 +44,7 @@ Membership parse_membership_fields(WireReader& in) {
   if (joint) {
     membership.outgoing_voters = parse_node_ids(in, Configuration::kVotersMax);
     if (membership.outgoing_voters.empty())
-      in.fail("a joint membership without ", "outgoing voters");
+      in.fail("the joint membership has no ", "outgoing voters");
   }
   membership.learners = parse_node_ids(in, Configuration::kLearnersMax);
   for (const auto* ids : {&membership.voters, &membership.outgoing_voters, &membership.learners}) {
@@ -64,7 +64,7 @@ template <typename Value>
 Result<Value> value_if_fully_read(const WireReader& in, Value value) {
   if (in.failed()) return std::unexpected(in.error());
   if (!in.rest().empty()) {
-    return std::unexpected(std::to_string(in.rest().size()) + " bytes too many");
+    return std::unexpected("unexpected trailing bytes: " + std::to_string(in.rest().size()));
   }
   return value;
 }
@@ -99,7 +99,7 @@ Result<SnapshotMeta> decode_snapshot_meta(std::string_view bytes) {
   const bool known = in.flags(1, "a snapshot's flags") != 0;
   if (known) meta.membership = parse_membership_fields(in);
   if (!in.failed() && (meta.index == 0) != (meta.term == 0)) {
-    in.fail("an index without a term, or a term without an index: ", "a snapshot");
+    in.fail("inconsistent index and term in ", "the snapshot metadata");
   }
   return value_if_fully_read(in, std::move(meta));
 }

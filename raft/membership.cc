@@ -70,23 +70,24 @@ std::optional<ChangeError> apply(const MemberChange& change, const Membership& n
 
 Result<> validate_membership(const Membership& membership) {
   const auto& [voters, outgoing, learners, contexts] = membership;
-  if (voters.empty()) return std::unexpected("a membership without voters");
+  if (voters.empty()) return std::unexpected("the membership has no voters");
   if (!is_sorted_id_set(voters) || !is_sorted_id_set(outgoing) || !is_sorted_id_set(learners)) {
-    return std::unexpected("a membership's ids are not ascending, or one is 0");
+    return std::unexpected("the membership contains node ID 0 or unsorted node IDs");
   }
   if (voters.size() > Configuration::kVotersMax || outgoing.size() > Configuration::kVotersMax ||
       learners.size() > Configuration::kLearnersMax) {
-    return std::unexpected("a membership of too many");
+    return std::unexpected("the membership has too many members");
   }
   const auto all_voters = set_union_of(voters, outgoing);
   for (NodeId learner : learners) {
     if (contains(all_voters, learner))
-      return std::unexpected(std::to_string(learner) + " is voter and learner");
+      return std::unexpected("node " + std::to_string(learner) + " is both a voter and a learner");
   }
   const auto members = set_union_of(all_voters, learners);
   const bool same = std::equal(members.begin(), members.end(), contexts.begin(), contexts.end(),
                                [](NodeId id, const auto& context) { return id == context.first; });
-  if (!same) return std::unexpected("a membership's contexts are not those of its members");
+  if (!same)
+    return std::unexpected("the member details in the membership do not match its member list");
   return {};
 }
 

@@ -32,17 +32,17 @@ const char* change_error_text(ChangeError error) {
     case ChangeError::kNotLeader:
       return "this node is not the leader";
     case ChangeError::kInProgress:
-      return "another change of the membership is not finished yet, try again later";
+      return "another membership change is in progress; try again later";
     case ChangeError::kTransferring:
-      return "leadership is being handed over, ask the next leader";
+      return "a leadership transfer is in progress; retry on the new leader";
     case ChangeError::kNotMember:
-      return "there is no such member (only a learner can be promoted)";
+      return "the node is not a member, or cannot be promoted because it is not a learner";
     case ChangeError::kAlreadyMember:
-      return "that node is a member already";
+      return "that node is already a member";
     case ChangeError::kLastVoter:
-      return "the group would be left without a voter";
+      return "the cluster would be left without a voter";
     case ChangeError::kTooMany:
-      return "the group would have too many members";
+      return "the cluster would have too many members";
   }
   return "unknown";
 }

@@ -215,9 +215,9 @@ ParseStatus RequestParser::fail(std::string_view what) {
 
 ParseStatus RequestParser::fail_request_too_large() {
   too_large_ = true;
-  return fail(
-      "request of more than " + std::to_string(limits_.request_bytes_max) +
-      " bytes (client-query-buffer-limit, maxmemory-clients), send it as several smaller requests");
+  return fail("request exceeds " + std::to_string(limits_.request_bytes_max) +
+              " bytes (the limit set by client-query-buffer-limit or maxmemory-clients); split it "
+              "into smaller requests");
 }
 
 // Reads the headers a second time. They are known to be valid, so each length consists of digits.

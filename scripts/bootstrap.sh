@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Installs the missing packages on Debian or Ubuntu, as listed in scripts/packages.txt.
+# Installs the packages listed in scripts/packages.txt that are missing on this Debian or Ubuntu system.
 #
-#   scripts/bootstrap.sh [group ...]     the groups of that file; default: build run
+#   scripts/bootstrap.sh [group ...]     package groups from that file (default: build run)
 #
-# Needs the network only if a package is missing. Works as root, or with sudo. On a system without apt it installs
-# nothing, and scripts/build.sh lists what to install if a library is missing.
+# Run it as root or as a user with sudo access. It needs network access only if a package is missing. On a system
+# without apt it installs nothing; if a library is missing, scripts/build.sh lists what to install.
 #
-# For a cross build, RAFTKV_LIBRARY_ARCH=arm64 installs the libraries of that architecture instead.
+# For a cross build, set RAFTKV_LIBRARY_ARCH=arm64 to install the libraries for that architecture instead.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
@@ -18,7 +18,7 @@ groups=("$@")
 ((${#groups[@]})) || groups=(build run)
 known="$(awk '/^[a-z]/ && !seen[$1]++ { printf " %s", $1 }' "$ROOT/scripts/packages.txt")"
 for group in "${groups[@]}"; do
-  [[ "$known " == *" $group "* ]] || die "no group '$group'; there are:$known"
+  [[ "$known " == *" $group "* ]] || die "unknown group '$group'; valid groups:$known"
 done
 has_apt || exit 0
 
@@ -49,11 +49,11 @@ done <"$ROOT/scripts/packages.txt"
 as_root=()
 if ((EUID != 0)); then
   command -v sudo >/dev/null ||
-    die "not root and no sudo: ask an administrator to run: apt-get satisfy ${missing[*]@Q}"
+    die "installing packages requires root or sudo; ask an administrator to run: apt-get satisfy ${missing[*]@Q}"
   as_root=(sudo)
 fi
 
-say "Installing ${#missing[@]} packages: ${missing[*]}"
+say "Installing $(plural "${#missing[@]}" package): ${missing[*]}"
 install_missing() {
   "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive \
     apt-get -o DPkg::Lock::Timeout=300 -o Acquire::Retries=3 -qq -y \
@@ -66,7 +66,7 @@ if ! install_missing >"$log" 2>&1; then
   if ! "${as_root[@]}" apt-get -o DPkg::Lock::Timeout=300 -o Acquire::Retries=3 -qq update >"$log" 2>&1 ||
     ! install_missing >"$log" 2>&1; then
     tail -n 30 "$log" >&2
-    die "apt-get could not install these packages. If they conflict with installed ones, decide what to remove:
+    die "apt-get could not install these packages. If they conflict with installed packages, resolve the conflict manually:
   apt-get satisfy ${missing[*]@Q}"
   fi
 fi

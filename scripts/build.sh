@@ -3,10 +3,10 @@
 #
 #   scripts/build.sh [preset] [target ...]
 #
-# Presets: release (into build/, the default); dev (little optimization, so it compiles fastest), debug, asan, tsan,
-# coverage, clang, arm64, pgo (into build-PRESET/). Releases use pgo: it compiles the server twice, and runs three nodes
-# in between to record a profile (docs/reference/platforms.md).
-# Run scripts/bootstrap.sh first: it installs the packages that the build needs.
+# Presets: release (the default, built in build/); dev (minimal optimization, fastest to compile), debug, asan, tsan,
+# coverage, clang, arm64 and pgo (each built in build-PRESET/). Official releases use pgo, which compiles the server
+# twice and runs three nodes in between to record a profile (see docs/reference/platforms.md).
+# Run scripts/bootstrap.sh first to install the build dependencies.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
@@ -17,7 +17,7 @@ esac
 preset="${1:-release}"
 (($#)) && shift
 [[ "$preset" =~ ^(release|pgo|dev|debug|asan|tsan|coverage|clang|arm64)$ ]] ||
-  die "no preset '$preset': release, pgo, dev, debug, asan, tsan, coverage, clang or arm64"
+  die "unknown preset '$preset'; use release, pgo, dev, debug, asan, tsan, coverage, clang or arm64"
 
 cd "$ROOT"
 dir="build-$preset"
@@ -29,16 +29,16 @@ if ! cmake --preset "$preset" >"$log" 2>&1; then
   has_apt || die "$(grep -m 2 -iE '(package|cmake).* not found|could not find|required, but' "$log" || tail -n 3 "$log")
 (details: $ROOT/$log)
 
-This system has no apt, so install these with its package manager, with their headers:
-  g++ 12 or clang 19, CMake 3.25, RocksDB 7.8, Boost 1.81, glog 0.6, OpenSSL 3 (each or newer); Ninja, pkg-config,
+apt is not available. Install the following, including development headers, with your package manager:
+  g++ 12 or clang 19, CMake 3.25, RocksDB 7.8, Boost 1.81, glog 0.6, OpenSSL 3 (minimum versions); Ninja, pkg-config,
   libuv, gflags, hiredis, fmt, Abseil, RE2, xxHash, jemalloc, ISA-L, liblzf, Lua 5.1 with Lua BitOp, nlohmann/json,
   GoogleTest
-Or use a release's tarball, which needs no library, or containers: $COMPOSE_ADVICE"
+Alternatively, use a release tarball, which needs no libraries, or run in containers: $COMPOSE_ADVICE"
   cat "$log" >&2
-  die "cmake could not configure $dir (delete the folder if it was made by another generator)"
+  die "cmake could not configure $dir (delete the directory if it was created by a different generator)"
 fi
 
-# GCC finds a function's profile by the paths of its files, so both steps use the same folder.
+# GCC finds a function's profile by the paths of its files, so both steps use the same directory.
 record_profile() {
   say "Building an instrumented server"
   "$ROOT/scripts/bootstrap.sh" pgo
@@ -46,14 +46,14 @@ record_profile() {
   find "$dir" -name '*.gcda' -delete
   cmake --preset pgo -DRAFTKV_PGO=generate >>"$log"
   cmake --build --preset pgo -j "$(build_jobs)" --target raftkv-server
-  say "Recording its profile on three local nodes; this takes a minute or two"
+  say "Recording a profile on three local nodes; this takes a minute or two"
   mkdir "$dir/training"
   mv "$dir/raftkv-server" "$dir/training/"
   RAFTKV_BUILD_DIR="$dir/training" RAFTKV_TIME_FACTOR=3 python3 -B -m scripts.bench.training ||
-    die "the training has failed. It runs three servers on the loopback interface; if that is impossible here, use the \
-ordinary build (docs/reference/platforms.md)"
+    die "the PGO training run failed. It starts three servers on the loopback interface; if this machine does not allow \
+that, use the ordinary build (see docs/reference/platforms.md)"
   rm -r "$dir/training"
-  [[ -n "$(find "$dir/server" -name '*.gcda')" ]] || die "the instrumented server has written no profile"
+  [[ -n "$(find "$dir/server" -name '*.gcda')" ]] || die "the instrumented server did not write a profile"
   cmake --preset pgo >>"$log"
   touch "$dir/profiled"
 }

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Shows a cluster at work: status, a write, a read, many writes, and the state that all nodes agree on.
+# Demonstrates a cluster: shows its status, writes and reads a key, runs a batch of writes, and compares the nodes' state.
 #
 #   scripts/demo.sh [--dir run] [--nodes 5] [--port 7001] [-- server flags]
 #
-#   -- ...      flags for every server. With -- --snapshot_entries=30 each node takes a snapshot at exactly
-#               its 30th log entry, as the last lines show
+#   -- ...      flags passed to every server. With -- --snapshot_entries=30 and an empty DIR, each node takes a
+#               snapshot at exactly its 30th log entry, as the last lines of the output show
 #
-# Uses the cluster that runs in DIR; if none does, starts one there and stops it at the end.
+# Uses the cluster running in DIR. If there is none, starts a cluster there and stops it afterwards.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
@@ -19,7 +19,7 @@ while (($#)); do
   case "$1" in
     -h | --help) usage; exit 0 ;;
     --dir | --nodes | --port)
-      (($# >= 2)) || die "$1 needs a value"
+      (($# >= 2)) || die "$1 requires a value"
       case "$1" in
         --dir) dir="$2" ;;
         --nodes) nodes="$2" ;;
@@ -31,14 +31,15 @@ while (($#)); do
     --nodes=*) nodes="${1#*=}"; shift ;;
     --port=*) port="${1#*=}"; shift ;;
     --) shift; server_flags=("$@"); break ;;
-    *) die "unknown argument '$1' (server flags come after --); see --help" ;;
+    *) die "unknown argument '$1' (put server flags after --); see --help" ;;
   esac
 done
 dir="$(absolute "$dir")"
+[[ -z "$(shard_dirs "$dir")" ]] || die "$dir contains a cluster with several shards; use a different --dir and --port"
 
 if cluster_runs "$dir"; then
   ((${#server_flags[@]} == 0)) ||
-    die "a cluster runs in $dir already, with flags of its own: scripts/stop_cluster.sh --dir $dir stops it"
+    die "cannot apply server flags: a cluster is already running in $dir; stop it with scripts/stop_cluster.sh --dir $dir"
   ensure_binaries
 else
   trap '"$ROOT/scripts/stop_cluster.sh" --dir "$dir"' EXIT
@@ -62,7 +63,7 @@ show() {
   "$cli" "$1" --nodes "$cluster_nodes" "${@:2}"
 }
 
-say "A cluster of Redis servers that agree by Raft: $cluster_nodes"
+say "A cluster of Redis-compatible servers, replicated with Raft: $cluster_nodes"
 show status
 show put --key user:1 --value active
 show get --key user:1
@@ -79,7 +80,7 @@ one_state() {
 deadline=$((SECONDS + 10))
 until one_state || ((SECONDS >= deadline)); do sleep 0.05; done
 say ""
-say "The same state on every node:"
+say "Every node has the same state:"
 show status
 fields='\b(node|role|applied_index|snapshot_index|keys): .*'
 printf "\n\$ raftkv-cli status --long | grep -oE '%s'\n" "$fields"

@@ -5,6 +5,9 @@ ROOT="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)"
 
 say() { printf '%s\n' "$*"; }
 
+# plural COUNT NOUN: prints "1 node" or "3 nodes".
+plural() { if (($1 == 1)); then say "$1 $2"; else say "$1 $2s"; fi; }
+
 die() {
   printf '%s: %s\n' "$(basename "$0")" "$*" >&2
   exit 1
@@ -24,7 +27,7 @@ usage() {
 # need_number --nodes "$value" MIN MAX
 need_number() {
   if ! [[ "$2" =~ ^[1-9][0-9]{0,5}$ ]] || (($2 < $3 || $2 > $4)); then
-    die "$1 takes a number from $3 to $4, not '$2'"
+    die "$1 must be a number from $3 to $4, not '$2'"
   fi
 }
 
@@ -68,13 +71,13 @@ ensure_binaries() {
   dir="$(build_dir)"
   if [[ -z "${RAFTKV_BUILD_DIR:-}" && "${RAFTKV_SKIP_BUILD:-0}" != 1 ]]; then
     [[ -x "$dir/raftkv-server" ]] ||
-      say "Checking the dependencies, and building the server and the client: 4 to 9 minutes on two cores."
+      say "Checking dependencies and building the server and client. This takes 4 to 9 minutes on two cores."
     "$ROOT/scripts/bootstrap.sh" build run
     "$ROOT/scripts/build.sh" release raftkv-server raftkv-cli
   fi
   for binary in raftkv-server raftkv-cli; do
     [[ -x "$dir/$binary" ]] ||
-      die "$dir/$binary is missing: run scripts/build.sh (or unset RAFTKV_BUILD_DIR, RAFTKV_SKIP_BUILD)"
+      die "$dir/$binary is missing; run scripts/build.sh, or unset RAFTKV_BUILD_DIR and RAFTKV_SKIP_BUILD"
   done
 }
 
@@ -237,7 +240,7 @@ node_dirs() {
   done | sort -V
 }
 
-# shard_dirs DIR: prints the folders of its shards, shard-1, shard-2, ...; nothing if it has a cluster with one shard.
+# shard_dirs DIR: prints the folders of its shards, shard-1, shard-2, ...; nothing if the cluster has only one shard.
 shard_dirs() {
   local dir
   for dir in "$1"/shard-[0-9]*; do
@@ -268,7 +271,7 @@ learn_members() {
     found="$info"
   done
   [[ -n "$found" ]] || return 1
-  sed -n 's/^raft_cluster_id://p' <<<"$found" >"$dir/cluster.id"
+  sed -n 's/^raft_shard_id://p' <<<"$found" >"$dir/cluster.id"
   sed -nE 's/^raft_member[0-9]+:id=([0-9]+),role=[a-z]+,addr=([^,]+),peer_addr=(.+)$/\1 \2 \3/p' \
     <<<"$found" >"$dir/members"
 }
@@ -282,7 +285,7 @@ source_date() { say "${SOURCE_DATE_EPOCH:-$(git -C "$ROOT" log -1 --format=%ct 2
 debian_mirror() {
   # shellcheck disable=SC2016  # apt expands it
   apt-get indextargets --no-release-info --format '$(REPO_URI)' | awk '/\/debian\/$/ && !found++; END { exit !found }' ||
-    die "apt has no Debian mirror in its sources: add one, or run this on Debian"
+    die "no Debian mirror found in the apt sources; add one, or run this script on Debian"
 }
 
 # debian_source SUITE PACKAGE[=VERSION]: unpacks a source package into the current folder. It uses an apt with its own
@@ -309,7 +312,7 @@ bootstrap_debian() {
   local suite="$1" root="$2" mirror log
   # debootstrap removes its own folder when it has finished.
   if [[ ! -x "$root/usr/bin/apt" || -e "$root/debootstrap" ]]; then
-    [[ -e "$root/debootstrap" || -z "$(ls -A "$root" 2>/dev/null)" ]] || die "$root is neither empty nor a Debian root"
+    [[ -e "$root/debootstrap" || -z "$(ls -A "$root" 2>/dev/null)" ]] || die "$root is neither empty nor a Debian installation"
     mirror="$(debian_mirror)"
     say "Installing Debian $suite in $root"
     mkdir -p "$root"
@@ -317,7 +320,7 @@ bootstrap_debian() {
     log="$(timeout 1800 debootstrap --variant=minbase "${@:3}" "$suite" "$root" "$mirror" 2>&1)" ||
       die "debootstrap failed: $(tail -n 20 <<<"$log")"
   fi
-  grep -qw "$suite" "$root/etc/apt/sources.list" || die "$root has another Debian than $suite"
+  grep -qw "$suite" "$root/etc/apt/sources.list" || die "$root contains a Debian release other than $suite"
   # The root is disposable, so dpkg may skip its syncs.
   say force-unsafe-io >"$root/etc/dpkg/dpkg.cfg.d/unsafe-io"
   # How to reach the network depends on this machine.

@@ -1,18 +1,18 @@
 #!/usr/bin/env bash
-# Builds the Debian packages raftkv and raftkv-cli for this release of Debian, from the build that
+# Builds the Debian packages raftkv and raftkv-cli for the Debian release on this machine, using the build that
 # `scripts/test.sh --pgo` tests.
 #
-#   scripts/package.sh [FOLDER]     where the packages go; default: build-deb/
+#   scripts/package.sh [DIR]     output directory (default: build-deb/)
 #
-# With RAFTKV_BUILD_DIR=FOLDER nothing is compiled, and the programs in that folder are packaged. With nopgo or noopt in
-# DEB_BUILD_OPTIONS, the ordinary build is packaged.
+# Set RAFTKV_BUILD_DIR to package the binaries in that directory without compiling anything. If DEB_BUILD_OPTIONS
+# contains nopgo or noopt, the ordinary (non-PGO) build is packaged.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 
 case "${1:-}" in
   -h | --help) usage; exit 0 ;;
-  -*) die "unknown argument '$1'; --help tells more" ;;
+  -*) die "unknown argument '$1'; see --help" ;;
 esac
 out="$(absolute "${1:-$ROOT/build-deb}")"
 "$ROOT/scripts/bootstrap.sh" package

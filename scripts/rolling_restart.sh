@@ -1,16 +1,16 @@
 #!/usr/bin/env bash
-# Restarts the nodes of a cluster on this machine one after the other, followers first, to use a new binary or
-# other flags. The cluster serves clients all the time.
+# Restarts the nodes of a local cluster one at a time, followers first, to pick up a new binary or different flags.
+# The cluster keeps serving clients throughout.
 #
 #   scripts/rolling_restart.sh [--dir run] [--timeout 60] [-- server flags]
 #
-#   --dir DIR      the folder of the cluster, as for scripts/start_cluster.sh
-#   --timeout S    how many seconds a node may take to exit, and then to start and catch up
-#   -- ...         more flags for every server, after those that it runs with (the last one counts)
+#   --dir DIR      the cluster's directory, as passed to scripts/start_cluster.sh
+#   --timeout S    seconds to wait for a node to exit, and again for it to start and catch up
+#   -- ...         flags appended to every server's current flags (if a flag is repeated, the last value wins)
 #
-# Each node gets SIGTERM (a leader transfers leadership first) and is started again with its flags. The script waits until
-# the node has applied the entries that the leader had committed. If a node does not come back, the script stops
-# there, and the other nodes go on as before. To continue, run it again.
+# Each node is sent SIGTERM (a leader transfers leadership first) and restarted with the same flags. The script then waits
+# until the node has applied the entries that the leader had committed. If a node does not come back, the script stops
+# and leaves the other nodes running. Run it again to continue.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
@@ -22,7 +22,7 @@ while (($#)); do
   case "$1" in
     -h | --help) usage; exit 0 ;;
     --dir | --timeout)
-      (($# >= 2)) || die "$1 needs a value"
+      (($# >= 2)) || die "$1 requires a value"
       case "$1" in
         --dir) dir="$2" ;;
         --timeout) timeout_s="$2" ;;
@@ -32,12 +32,12 @@ while (($#)); do
     --dir=*) dir="${1#*=}"; shift ;;
     --timeout=*) timeout_s="${1#*=}"; shift ;;
     --) shift; more_flags=("$@"); break ;;
-    *) die "unknown argument '$1' (server flags come after --); see --help" ;;
+    *) die "unknown argument '$1' (put server flags after --); see --help" ;;
   esac
 done
 need_number --timeout "$timeout_s" 1 3600
 dir="$(absolute "$dir")"
-[[ -d "$dir" ]] || die "no cluster was ever started in $dir"
+[[ -d "$dir" ]] || die "no cluster found: directory $dir does not exist"
 
 mapfile -t shards < <(shard_dirs "$dir")
 for shard in "${shards[@]}"; do
@@ -49,7 +49,7 @@ done
 declare -A port_of=() # by folder
 homes=()
 while IFS= read -r home; do
-  pid="$(server_of "$home")" || die "$(basename "$home") does not run: start it first (its log: $home/server.log)"
+  pid="$(server_of "$home")" || die "$(basename "$home") is not running; start it first (log: $home/server.log)"
   listen="$(flag_of "$pid" listen)"
   listen="${listen##*:}"
   [[ -n "$listen" ]] || die "$(basename "$home") was not started by scripts/start_cluster.sh (no --listen=host:port)"
@@ -59,7 +59,7 @@ while IFS= read -r home; do
   use_tls "${flags[@]}"
   homes+=("$home")
 done < <(node_dirs "$dir")
-((${#homes[@]})) || die "no node is in $dir"
+((${#homes[@]})) || die "no nodes found in $dir"
 use_password "${more_flags[@]}"
 
 leader_port() {
@@ -116,27 +116,28 @@ restart() {
   name="$(basename "$home")"
   port="${port_of[$home]}"
   wait_until "$timeout_s" all_serve ||
-    die "not every node serves, so $name must not be stopped: see raftkv-cli status"
-  pid="$(server_of "$home")" || die "$name has ended meanwhile; its log: $home/server.log"
+    die "not all nodes are serving clients, so it is not safe to stop $name; check raftkv-cli status"
+  pid="$(server_of "$home")" || die "$name exited unexpectedly; see $home/server.log"
   mapfile -d '' -t command <"/proc/$pid/cmdline"
   # Start the binary at the same path: it may be a new one by now.
   command[0]="$(build_dir)/raftkv-server"
-  [[ -x "${command[0]}" ]] || die "${command[0]} is missing: run scripts/build.sh, or set RAFTKV_BUILD_DIR"
+  [[ -x "${command[0]}" ]] || die "${command[0]} is missing; run scripts/build.sh, or set RAFTKV_BUILD_DIR"
   kill -TERM "$pid"
-  wait_until "$timeout_s" has_ended "$home" "$pid" || die "$name (pid $pid) did not end within $timeout_s s"
+  wait_until "$timeout_s" has_ended "$home" "$pid" || die "$name (pid $pid) did not exit within $timeout_s s"
   setsid "${command[@]}" "${more_flags[@]}" </dev/null >>"$home/server.log" 2>&1 &
   printf '%s\n' "$!" >"$home/server.pid"
   if ! wait_until "$timeout_s" caught_up "$port"; then
     tail -n 5 "$home/server.log" >&2
-    die "$name did not come back and catch up within $timeout_s s; its log: $home/server.log"
+    die "$name did not restart and catch up within $timeout_s s; see $home/server.log"
   fi
   remember_flags
-  say "$name is back (port $port, index $goal)"
+  say "$name is back up (port $port, index $goal)"
 }
 
-all_serve || say "Waiting up to $timeout_s s for all nodes to serve."
+all_serve || say "Waiting up to $timeout_s s for all nodes to serve clients."
 wait_until "$timeout_s" all_serve ||
-  die "not every node serves: see raftkv-cli status. If one was removed from the cluster, stop it and delete its folder"
+  die "not all nodes are serving clients; check raftkv-cli status. If a node was removed from the cluster, stop it and \
+delete its directory"
 first_leader="$(leader_port)"
 last=""
 for home in "${homes[@]}"; do
@@ -147,4 +148,4 @@ for home in "${homes[@]}"; do
   fi
 done
 [[ -z "$last" ]] || restart "$last"
-say "All ${#homes[@]} nodes were restarted."
+say "Restarted $(plural "${#homes[@]}" node)."

@@ -1,31 +1,32 @@
 #!/usr/bin/env bash
-# Starts a cluster on this machine and waits until it serves clients. Nodes that run already are left alone.
+# Starts a cluster on this machine and waits until it serves clients. Nodes that are already running are left alone.
 #
 #   scripts/start_cluster.sh [--nodes 5] [--port 7001] [--standalone 6379] [--sentinel 26379] [--dir run]
 #                            [--shards 1] [--tls] [-- server flags]
 #
-#   --nodes N   how many nodes a new cluster has, 1 to 9
-#   --port P    client port of its first node; node i listens on P+i-1 for clients and, 10000 above
-#               that, for its peers (below, where Linux takes the ports above for outgoing connections)
-#   --standalone P  node i also has the standalone port P+i-1, where the cluster looks like one
-#               Redis. If such a port is in use, its node starts without it. 0: no node has one
-#   --sentinel P  the same for the ports that answer like Redis Sentinels, for the master "mymaster". Only a
-#               node with a standalone port has one
-#   --dir DIR   the folder for data, logs and pid files: DIR/n1 ... DIR/nN. It also has DIR/cluster.secret, by
-#               which the nodes recognize each other
-#   --shards S  so many clusters share the keys, and programs need a cluster client. Each has 3 nodes by default, and
-#               its folder DIR/shard-K. Its ports are 10 above those of the one before. A higher S later adds shards
-#   --tls       clients need TLS. Test certificates are made in DIR/tls
-#   -- ...      flags for every server, e.g. -- --read_mode=lease (docs/reference/settings.md lists them)
+#   --nodes N       number of nodes in a new cluster, 1 to 9
+#   --port P        client port of the first node. Node i listens for clients on port P+i-1, and for peers on that
+#                   port plus 10000 (minus 10000 if the peer ports would reach Linux's ephemeral port range)
+#   --standalone P  node i also listens on the standalone port P+i-1, where the cluster looks like a single Redis
+#                   server. If that port is in use, the node starts without it. 0 disables the standalone ports
+#   --sentinel P    likewise for the ports that emulate Redis Sentinel, with the master name "mymaster". Only nodes
+#                   with a standalone port get a Sentinel port
+#   --dir DIR       directory for data, logs and PID files (DIR/n1 ... DIR/nN). It also contains DIR/cluster.secret,
+#                   which the nodes use to authenticate each other
+#   --shards S      number of shards; with more than one, applications need a cluster-aware client. Shard K runs in
+#                   DIR/shard-K, has 3 nodes by default, and uses ports 10 higher than the previous shard. To add
+#                   shards, run the script again with a higher S
+#   --tls           require TLS for clients. Test certificates are generated in DIR/tls
+#   -- ...          flags passed to every server, e.g. -- --read_mode=lease (see docs/reference/settings.md)
 #
-# If DIR has the data of a cluster already, that cluster is started again, with its present members. If some of
-# its nodes run, the others are started with the same flags. If all of them run, the exit code is 1.
+# If DIR already contains a cluster's data, that cluster is restarted with its current members. If some of its nodes
+# are running, the rest are started with the same flags. If all of them are running, the script exits with code 1.
 #
-# The nodes share this machine's memory: together they hold no more data than one node would (--maxmemory).
+# The nodes share this machine's memory, so their --maxmemory limits add up to no more than a single node's default.
 #
-# In a source tree, first installs missing packages and builds into build/. With RAFTKV_SKIP_BUILD=1 build/ is used
-# as it is; RAFTKV_BUILD_DIR=DIR uses the binaries of another build. RAFTKV_START_TIMEOUT: seconds to wait for a
-# leader, 30 by default. scripts/stop_cluster.sh stops the cluster.
+# In a source tree, the script first installs missing packages and builds into build/. Set RAFTKV_SKIP_BUILD=1 to use
+# build/ as is, or RAFTKV_BUILD_DIR to use the binaries from another build. RAFTKV_START_TIMEOUT sets how many seconds
+# to wait for a leader (default: 30). To stop the cluster, run scripts/stop_cluster.sh.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 source "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/lib.sh"
@@ -42,7 +43,7 @@ while (($#)); do
   case "$1" in
     -h | --help) usage; exit 0 ;;
     --nodes | --port | --standalone | --sentinel | --dir | --shards)
-      (($# >= 2)) || die "$1 needs a value"
+      (($# >= 2)) || die "$1 requires a value"
       case "$1" in
         --nodes) nodes="$2" ;;
         --port) port="$2" ;;
@@ -61,7 +62,7 @@ while (($#)); do
     --dir=*) dir="${1#*=}"; shift ;;
     --shards=*) shards="${1#*=}"; shift ;;
     --) shift; server_flags=("$@"); break ;;
-    *) die "unknown argument '$1' (server flags come after --); see --help" ;;
+    *) die "unknown argument '$1' (put server flags after --); see --help" ;;
   esac
 done
 [[ -z "$nodes" ]] || need_number --nodes "$nodes" 1 9
@@ -82,7 +83,7 @@ has_data() {
   return 1
 }
 
-# founder_count DIR and first_port DIR: the --nodes and --port with which that cluster was founded.
+# founder_count DIR and first_port DIR: the --nodes and --port with which that cluster was created.
 founder_count() { tr ',' '\n' <"$1/cluster" | wc -l; }
 first_port() { sed -E 's/^[^@]*@[^@]*:([0-9]+)@.*/\1/' "$1/cluster"; }
 
@@ -91,13 +92,14 @@ say_next_steps() {
   local talks="$1" stop="scripts/stop_cluster.sh" page log
   [[ "$dir" == "$PWD/run" ]] || stop+=" --dir $quoted_dir"
   [[ -z "${RAFTKV_CACERT:-}" ]] || talks+=" --tls --cacert ${RAFTKV_CACERT#"$PWD/"}"
-  command -v redis-cli >/dev/null || talks="Any Redis client, such as $talks,"
+  command -v redis-cli >/dev/null || talks="any Redis client, such as $talks"
   say ""
-  say "$talks talks to it; $stop stops it."
+  say "Connect with $talks"
+  say "Stop the cluster with $stop"
   # The address of the status page is in the log, because its usual port may have been in use.
   # A log also has the addresses of earlier starts.
   page="$(for log in "$2"/n*/server.log; do grep -o 'https\?://[0-9.:]*/' "$log" | tail -n 1; done | head -n 1 || true)"
-  [[ -z "$page" ]] || say "$page shows its state."
+  [[ -z "$page" ]] || say "Status page: $page"
 }
 
 # make_certificates DIR: an authority, and one certificate for all nodes. The key of the authority is not kept.
@@ -121,11 +123,11 @@ all_run() {
 # Runs this script for each shard, and joins those that are new.
 start_shards() {
   local home number started=0 options flags=("${server_flags[@]}") new=() all=()
-  ! has_data "$dir" || die "$dir holds a cluster that was started without --shards: give another --dir, or remove that folder"
+  ! has_data "$dir" || die "$dir contains a cluster that was started without --shards; use a different --dir, or delete the directory"
   for ((number = 1; number <= ${shards:-0}; number++)); do homes+=("$dir/shard-$number"); done
   mapfile -t homes < <(printf '%s\n' "${homes[@]}" | sort -Vu)
   ((${#homes[@]} == ${shards:-${#homes[@]}})) ||
-    die "$dir has more shards: run raftkv-cli shards remove, stop that shard, and delete its folder"
+    die "$dir has more shards than --shards $shards; run raftkv-cli shards remove, then stop that shard and delete its directory"
   if has_data "$dir/shard-1"; then
     nodes="${nodes:-$(founder_count "$dir/shard-1")}"
     port="${port:-$(first_port "$dir/shard-1")}"
@@ -151,13 +153,14 @@ start_shards() {
     all+=("$(<"$home/addresses")")
     [[ -e "$home/joined" ]] || new+=("${all[-1]}")
   done
-  ((started || ${#new[@]})) || die "a cluster already runs in $dir: scripts/stop_cluster.sh --dir $quoted_dir stops it"
+  ((started || ${#new[@]})) || die "a cluster is already running in $dir; stop it with scripts/stop_cluster.sh --dir $quoted_dir"
   if [[ ! -e "$dir/shard-1/joined" ]]; then
     "$(build_dir)/raftkv-cli" shards create "${all[@]}"
   else
     for home in "${new[@]}"; do "$(build_dir)/raftkv-cli" shards add "$home" --nodes "${all[0]}"; done
   fi
   touch "${homes[@]/%//joined}"
+  printf '%s\n' "${all[0]}" >"$dir/addresses" # raftkv-cli discovers the other shards
   "$(build_dir)/raftkv-cli" shards --nodes "${all[0]}"
   port="${all[0]%%,*}"
   say_next_steps "redis-cli -c -p ${port##*:}" "$dir/shard-1"
@@ -169,7 +172,7 @@ if ((${shards:-1} > 1 || ${#homes[@]})); then
   exit
 fi
 
-# If this cluster is a shard, it shares the secret, the certificates and the machine's memory with the others.
+# If DIR is one shard of a cluster, it shares the secret, the certificates and the machine's memory with the others.
 shard="" shared="$dir" shard_count=1
 if [[ "${dir##*/}" =~ ^shard-([0-9]+)$ && -s "${dir%/*}/shards" ]]; then
   shard="${BASH_REMATCH[1]}" shared="${dir%/*}" shard_count="$(<"${dir%/*}/shards")"
@@ -186,7 +189,7 @@ if [[ -n "$founders" ]]; then
   old_nodes="$(founder_count "$dir")"
   old_port="$(first_port "$dir")"
   [[ "${nodes:-$old_nodes}" == "$old_nodes" && "${port:-$old_port}" == "$old_port" ]] ||
-    die "$dir holds the data of another cluster, of $old_nodes node(s) from port $old_port on: leave out --nodes and --port, give another --dir, or remove that folder"
+    die "$dir contains a different cluster ($(plural "$old_nodes" node), first port $old_port); omit --nodes and --port, use a different --dir, or delete the directory"
 else
   nodes="${nodes:-5}"
   port="${port:-7001}"
@@ -223,16 +226,16 @@ missing=()
 for i in $(ids); do
   is_local "$i" && ! server_of "$dir/n$i" >/dev/null && missing+=("$i")
 done
-((${#missing[@]})) || die "a cluster already runs in $dir: scripts/stop_cluster.sh --dir $quoted_dir stops it"
+((${#missing[@]})) || die "a cluster is already running in $dir; stop it with scripts/stop_cluster.sh --dir $quoted_dir"
 for i in "${missing[@]}"; do
   for taken in "${client_of[$i]##*:}" "${peer_of[$i]##*:}"; do
-    port_taken "$taken" && die "port $taken, which node $i needs, is occupied$(port_holder "$taken"): give another --port"
+    port_taken "$taken" && die "port $taken, which node $i needs, is already in use$(port_holder "$taken"); use a different --port"
   done
 done
 
 ensure_binaries
 server="$(build_dir)/raftkv-server"
-mkdir -p "$dir" || die "choose a writable folder with --dir"
+mkdir -p "$dir" || die "specify a writable directory with --dir"
 printf '%s\n' "$founders" >"$dir/cluster"
 # By this secret the nodes recognize each other. A node that is added by hand needs it, too.
 secret="$shared/cluster.secret"
@@ -240,9 +243,9 @@ secret="$shared/cluster.secret"
 earlier_flags=()
 if [[ -s "$dir/flags" ]] && has_data "$dir"; then mapfile -d '' -t earlier_flags <"$dir/flags"; fi
 if cluster_runs "$dir" && ((${#server_flags[@]} == 0)); then server_flags=("${earlier_flags[@]}"); fi
-((tls == 0)) || command -v openssl >/dev/null || die "--tls needs the program openssl: install it first"
+((tls == 0)) || command -v openssl >/dev/null || die "--tls requires openssl; install it first"
 if ((tls)) && [[ " ${server_flags[*]}" != *" --tls_cert_file"* ]]; then
-  [[ -s "$shared/tls/node.crt" ]] || problem="$(make_certificates "$shared/tls" 2>&1)" || die "no certificates: $problem"
+  [[ -s "$shared/tls/node.crt" ]] || problem="$(make_certificates "$shared/tls" 2>&1)" || die "could not generate certificates: $problem"
   server_flags=(--tls=require --tls_auth_clients=optional --tls_ca_cert_file="$shared/tls/ca.crt"
     --tls_cert_file="$shared/tls/node.crt" --tls_key_file="$shared/tls/node.key" "${server_flags[@]}")
 fi
@@ -251,7 +254,7 @@ for flag in "${earlier_flags[@]}"; do
   [[ " ${server_flags[*]} " == *" $flag "* ]] || dropped+=("$flag")
 done
 ((${#dropped[@]} == 0)) ||
-  say "Warning: these flags of the last start are left out now: ${dropped[*]} (to keep them, give them after --)"
+  say "Warning: these flags from the previous start are no longer set: ${dropped[*]} (to keep them, specify them after --)"
 : >"$dir/flags"
 ((${#server_flags[@]} == 0)) || printf '%s\0' "${server_flags[@]}" >"$dir/flags"
 use_password "${server_flags[@]}"
@@ -261,12 +264,11 @@ use_tls "${server_flags[@]}"
 
 declare -A pid_of=() # of the nodes that this script has started, by id
 declare -A dead=()   # started nodes that have ended by themselves, by id
-declare -A standalone_of=()
 # is_available OPTION FIRST_PORT ID: whether that node can have its port of the option.
 is_available() {
   (($2)) || return 1
   port_taken $(($2 + $3 - 1)) || return 0
-  say "Port $(($2 + $3 - 1)) is in use: node $3 does without it ($1 chooses other ports)."
+  say "Port $(($2 + $3 - 1)) is in use; starting node $3 without it (use $1 to choose other ports)."
   return 1
 }
 
@@ -275,7 +277,7 @@ start_node() {
   if [[ ",$founders" == *",$id@"* ]]; then
     who=(--cluster="$founders")
   else
-    who=(--join --cluster_id="$(<"$dir/cluster.id")")
+    who=(--join --shard_id="$(<"$dir/cluster.id")")
   fi
   if [[ -n "$shard" ]]; then
     # Shard k prefers node k, so that the leaders would be on different machines.
@@ -283,8 +285,7 @@ start_node() {
   fi
   mkdir -p "$home"
   if is_available --standalone "$standalone" "$id"; then
-    standalone_of[$id]=$((standalone + id - 1))
-    who+=(--standalone_listen="127.0.0.1:${standalone_of[$id]}")
+    who+=(--standalone_listen="127.0.0.1:$((standalone + id - 1))")
     if is_available --sentinel "$sentinel" "$id"; then who+=(--sentinel_listen="127.0.0.1:$((sentinel + id - 1))"); fi
   fi
   # The server gets its own session, so that it goes on after the end of this script and after Ctrl-C.
@@ -310,7 +311,7 @@ end_node() {
 # Prints the end of the log of a node that has ended.
 report_dead() {
   local log="$dir/n$1/server.log"
-  printf '%s: node %s ended at start; its last lines%s:\n' "$(basename "$0")" "$1" \
+  printf '%s: node %s exited during startup; last lines of its log%s:\n' "$(basename "$0")" "$1" \
     "$([[ ! -d "$dir/n$1/data" ]] || printf ' (%s)' "$log")" >&2
   tail -n 12 "$log" | sed 's/^/    /' >&2
 }
@@ -324,7 +325,7 @@ follow_members() {
   read_members <"$dir/members"
   for i in "${!pid_of[@]}"; do
     [[ -z "${client_of[$i]:-}" ]] || continue
-    say "Node $i is not a member any more, and is not needed: its data in $dir/n$i can be deleted."
+    say "Node $i is no longer a cluster member; you can delete its data in $dir/n$i."
     end_node "$i" -TERM
   done
   for i in $(ids); do
@@ -334,7 +335,7 @@ follow_members() {
   done
 }
 
-say "Starting ${#missing[@]} node(s) in $dir"
+say "Starting $(plural "${#missing[@]}" node) in $dir"
 for i in "${missing[@]}"; do start_node "$i"; done
 
 deadline=$((SECONDS + timeout_s))
@@ -360,7 +361,7 @@ while :; do
   if ((SECONDS >= deadline)); then
     ((leader)) && break
     for i in "${!pid_of[@]}"; do end_node "$i" -KILL; done
-    die "no leader after $timeout_s s; the logs are in $dir/n*/server.log"
+    die "no leader was elected within $timeout_s s; see $dir/n*/server.log"
   fi
   sleep 0.05
 done
@@ -373,12 +374,15 @@ if [[ -z "$shard" ]]; then
   port="${addresses%%,*}"
   talks="redis-cli -c -p ${port##*:}"
   for i in $(ids); do
-    [[ -n "${standalone_of[$i]:-}" ]] || continue
-    talks="redis-cli -p ${standalone_of[$i]}"
+    # The node may have been running before this script started.
+    pid="$(server_of "$dir/n$i")" || continue
+    address="$(tr '\0' '\n' <"/proc/$pid/cmdline" | sed -n 's/^--standalone_listen=//p' | tail -n 1)" || continue
+    [[ -n "$address" ]] || continue
+    talks="redis-cli -p ${address##*:}"
     break
   done
   say_next_steps "${talks% -p 6379}" "$dir"
 fi
 if ((${#silent[@]} || ${#dead[@]})); then
-  die "these nodes do not serve: ${silent[*]} ${!dead[*]}; the logs are in $dir/n*/server.log"
+  die "these nodes are not serving clients: ${silent[*]} ${!dead[*]}; see $dir/n*/server.log"
 fi

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Stops the cluster that scripts/start_cluster.sh has started. Its data stays.
+# Stops a cluster started by scripts/start_cluster.sh. The data is kept.
 #
 #   scripts/stop_cluster.sh [--dir run] [--timeout 20]
 #
-#   --dir DIR      the folder of the cluster, or of one of its shards
-#   --timeout S    a node that has not exited after this many seconds is killed
+#   --dir DIR      the directory of the cluster, or of one of its shards
+#   --timeout S    seconds to wait for a node to exit before killing it
 #
-# A node that was started by hand with the data in DIR/nN/data is stopped, too. Other processes are left alone.
+# Also stops any node that was started manually with its data in DIR/nN/data. Other processes are left alone.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 source "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/lib.sh"
@@ -17,7 +17,7 @@ while (($#)); do
   case "$1" in
     -h | --help) usage; exit 0 ;;
     --dir | --timeout)
-      (($# >= 2)) || die "$1 needs a value"
+      (($# >= 2)) || die "$1 requires a value"
       case "$1" in
         --dir) dir="$2" ;;
         --timeout) timeout_s="$2" ;;
@@ -26,12 +26,12 @@ while (($#)); do
       ;;
     --dir=*) dir="${1#*=}"; shift ;;
     --timeout=*) timeout_s="${1#*=}"; shift ;;
-    *) die "unknown argument '$1'; --help tells more" ;;
+    *) die "unknown argument '$1'; see --help" ;;
   esac
 done
 need_number --timeout "$timeout_s" 1 3600
 dir="$(absolute "$dir")"
-[[ -d "$dir" ]] || die "no cluster was ever started in $dir"
+[[ -d "$dir" ]] || die "no cluster found: directory $dir does not exist"
 
 mapfile -t shards < <(shard_dirs "$dir")
 if ((${#shards[@]})); then
@@ -55,7 +55,7 @@ while IFS= read -r home; do
   ports+=("${listen##*:}")
 done < <(node_dirs "$dir")
 if ((${#running[@]} == 0)); then
-  say "No cluster runs in $dir."
+  say "No cluster is running in $dir."
   exit 0
 fi
 # Remember the present members for the next start.
@@ -65,7 +65,7 @@ others=0
 for home in "${!running[@]}"; do
   pid="${running[$home]}"
   if kill -TERM "$pid" 2>/dev/null || ! is_server "$pid"; then continue; fi
-  say "$(basename "$home") (pid $pid) belongs to the user $(stat -c %U "/proc/$pid"), who can stop it."
+  say "Could not stop $(basename "$home") (pid $pid): the process belongs to user $(stat -c %U "/proc/$pid")."
   unset "running[$home]"
   others=$((others + 1))
 done
@@ -76,7 +76,7 @@ for home in "${!running[@]}"; do
   pid="${running[$home]}"
   while is_server "$pid"; do
     if ((SECONDS >= deadline)); then
-      say "$(basename "$home") did not end within $timeout_s s: killed (pid $pid)."
+      say "$(basename "$home") did not exit within $timeout_s s and was killed (pid $pid)."
       kill -KILL "$pid" 2>/dev/null || true
       killed=$((killed + 1))
       deadline_kill=$((SECONDS + 10))
@@ -87,5 +87,5 @@ for home in "${!running[@]}"; do
   done
   is_server "$pid" || rm -f "$home/server.pid"
 done
-say "Stopped ${#running[@]} node(s) in $dir; the data stays there."
+say "Stopped $(plural "${#running[@]}" node) in $dir; the data was kept."
 ((killed == 0 && others == 0))

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Builds raftkv-VERSION-linux-ARCH.tar.gz, whose programs are statically linked and need only a Linux kernel. They have
-# the object code that `scripts/test.sh --pgo` tests. Needs Debian 13, and its mirror for four source packages.
+# Builds raftkv-VERSION-linux-ARCH.tar.gz, with statically linked binaries that need only a Linux kernel. They are linked
+# from the object code that `scripts/test.sh --pgo` tests. Requires Debian 13, and a Debian mirror for four source packages.
 #
-#   scripts/tarball.sh [--ordinary | --arm64] [FOLDER]     where the tarball goes; default: build-tarball/
+#   scripts/tarball.sh [--ordinary | --arm64] [DIR]     output directory (default: build-tarball/)
 #
-#   --ordinary   from the build in build/, which is not optimized by a profile
-#   --arm64      from the cross build in build-arm64/, which is not either; see scripts/dev/platforms.sh
+#   --ordinary   use the build in build/, without profile-guided optimization (PGO)
+#   --arm64      use the cross build in build-arm64/, also without PGO; see scripts/dev/platforms.sh
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
@@ -18,9 +18,9 @@ case "${1:-}" in
   --arm64) preset=arm64 build="$ROOT/build-arm64"; shift ;;
   -*) die "unknown argument '$1'; see --help" ;;
 esac
-(($# <= 1)) || die "give the option before the folder; see --help"
+(($# <= 1)) || die "too many arguments (the option must come before the directory); see --help"
 out="$(absolute "${1:-$ROOT/build-tarball}")"
-grep -qsx VERSION_CODENAME=trixie /etc/os-release || die "needs Debian 13: scripts/dev/bare_debian.sh runs a command in one"
+grep -qsx VERSION_CODENAME=trixie /etc/os-release || die "requires Debian 13; on other systems, run it with scripts/dev/bare_debian.sh"
 "$ROOT/scripts/bootstrap.sh" build tarball
 "$ROOT/scripts/build.sh" "$preset" raftkv-server raftkv-cli
 

@@ -3,7 +3,7 @@
 #
 #   scripts/test.sh [NAME ...] [--full | --extra] [--dev] [--pgo] [--asan] [--tsan] [--coverage]
 #
-#   (nothing)         unit, contract and simulator tests, the rules for the source tree, and the integration tests,
+#   (nothing)         unit, log store and simulator tests, the rules for the source tree, and the integration tests,
 #                     with real processes. Needs no other server than Debian's Redis
 #   NAME              builds and runs only the tests that have NAME in the path of their file:
 #                     hash, server/peer, failover, unit
@@ -28,7 +28,7 @@ while (($#)); do
     -h | --help) usage; exit 0 ;;
     --full | --extra) level="${1#--}" ;;
     --dev | --pgo | --asan | --tsan | --coverage) presets+=("${1#--}") ;;
-    -*) die "unknown argument '$1'; --help tells more" ;;
+    -*) die "unknown argument '$1'; see --help" ;;
     *) names+=("$1") ;;
   esac
   shift

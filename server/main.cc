@@ -30,52 +30,59 @@
 #include "storage/log/identity.h"
 
 DEFINE_bool(check_config, false,
-            "Checks the settings and the files of secrets, passwords and certificates that they "
-            "name, and exits with 0 or 78. Opens no port and changes nothing, so the node may be "
-            "running.");
+            "Validates the settings and the secret, password and certificate files, then exits "
+            "with status 0 if they are valid, or 78 if not. This does not open any ports or change "
+            "any files, so it is safe to run while the node is running.");
 DEFINE_bool(force_new_cluster, false,
-            "Offline, when a quorum is permanently lost: reports what the data of --node_id in "
-            "--data_dir holds, and with --yes_i_accept_data_loss makes it a cluster of its own.");
-DEFINE_bool(yes_i_accept_data_loss, false, "Lets --force_new_cluster write.");
+            "Recovers from a permanent loss of quorum. Stop the node first. By default, this only "
+            "reports what the node's data directory contains. Add --yes_i_accept_data_loss to turn "
+            "the node into a new single-node cluster.");
+DEFINE_bool(yes_i_accept_data_loss, false, "Allows --force_new_cluster to make changes.");
 DEFINE_bool(set_data_aside, false,
-            "Offline: empties --data_dir by moving its files into a new folder in it.");
+            "Moves the files in --data_dir into a new subdirectory, so that the node starts with "
+            "no data. Stop the node first.");
 DEFINE_string(list_backup, "",
-              "Offline, for raftkv-cli backup list: an archive or data directory.");
-DEFINE_string(restore, "", "Offline, for raftkv-cli restore: an archive or data directory.");
-DEFINE_string(restore_out, "", "The RDB file that --restore writes.");
-DEFINE_string(restore_until, "", "The time whose state --restore writes.");
-DEFINE_uint64(restore_before_index, 0, "The first log entry that --restore leaves out.");
-DEFINE_uint32(restore_shard, 0, "The only shard that --restore and --list_backup look at.");
+              "Lists the backups in this archive or data directory, then exits. Used by "
+              "'raftkv-cli backup list'.");
+DEFINE_string(
+    restore, "",
+    "Restores data from this archive or data directory, then exits. Used by 'raftkv-cli restore'.");
+DEFINE_string(restore_out, "", "The path of the RDB file written by --restore.");
+DEFINE_string(restore_until, "", "With --restore: the point in time to restore to.");
+DEFINE_uint64(restore_before_index, 0,
+              "With --restore: stops just before the log entry with this index.");
+DEFINE_uint32(restore_shard, 0, "Restricts --restore and --list_backup to this shard.");
 DEFINE_string(restore_slots, "",
-              "The slots that --restore collects for --restore_shard from all archives.");
-DEFINE_string(restore_deployment, "", "The id of the deployment whose shards --restore writes.");
-DEFINE_bool(print_json, false, "Lets --list_backup and --restore print one JSON object.");
+              "With --restore and --restore_shard: the slots to restore. Their keys are collected "
+              "from all archives.");
+DEFINE_string(restore_cluster_id, "", "With --restore: the ID of the cluster to restore.");
+DEFINE_bool(print_json, false, "Makes --list_backup and --restore print a single JSON object.");
 DEFINE_bool(print_commands_md, false,
             "Prints docs/reference/commands.md, generated from the command table.");
 DEFINE_bool(print_settings_md, false,
-            "Prints docs/reference/settings.md, generated from the table of settings.");
+            "Prints docs/reference/settings.md, generated from the settings table.");
 
 namespace {
 
 constexpr char kUsage[] =
-    R"(raftkv-server: a Redis server whose data is replicated by Raft.
+    R"(raftkv-server: a Redis-compatible server replicated with Raft.
 
 Usage:
   raftkv-server [--config=FILE] [--name=value ...]
 
-Each setting is a flag, shown below with its default, or a line 'name = value' in that file.
+Specify each setting as a flag, or as a line 'name = value' in FILE. Defaults are shown below.
 
 Examples:
   raftkv-server
-      One node on 127.0.0.1:7001, with its data in ./raftkv-data.
+      Runs a single node on 127.0.0.1:7001, with its data in ./raftkv-data.
   raftkv-server --node_id=1 --cluster_secret_file=secret --cluster=1@a:7001@a:17001,2@b:7001@b:17001
-      The first node of a new cluster on the machines a and b. Production needs three.
+      Runs node 1 of a new two-node cluster on hosts a and b. Use three nodes in production.
   raftkv-server --config=/etc/raftkv/raftkv.conf --check_config
-      Checks that file before a restart.
+      Validates the settings file before a restart.
 
 Exit codes:
-  0 after SIGTERM or SHUTDOWN, 74 if the disk has failed a write, 78 if a setting is wrong, 1 for
-  any other failure.
+  0 after SIGTERM or SHUTDOWN, 74 after a failed disk write, 75 if the disk is too full to start,
+  78 for a configuration error, 1 for any other failure.
 
 )";
 
@@ -118,8 +125,10 @@ int set_data_aside(const raftkv::server::Config& config) {
   const auto folder = raftkv::storage::set_aside(config.data_dir);
   if (!folder) return fail(folder.error().text);
   if (!folder->empty()) {
-    std::printf("The old data are in %s. Delete that folder when you have checked the new data.\n",
-                folder->c_str());
+    std::printf(
+        "The old data was moved to %s. Delete that directory once you have verified the new "
+        "data.\n",
+        folder->c_str());
   }
   return 0;
 }
@@ -160,7 +169,7 @@ int main(int argc, char** argv) {
   for (const char* name : {"config", "list_backup", "restore"}) {
     const auto flag = gflags::GetCommandLineFlagInfoOrDie(name);
     if (!flag.is_default && flag.current_value.empty())
-      return fail(fmt::format("--{} needs a path", name), EX_CONFIG);
+      return fail(fmt::format("--{} requires a path", name), EX_CONFIG);
   }
   if (FLAGS_print_commands_md) {
     std::fputs(raftkv::server::commands_markdown(raftkv::server::CommandTable::instance()).c_str(),
@@ -182,7 +191,7 @@ int main(int argc, char** argv) {
                                         .before_index = FLAGS_restore_before_index,
                                         .shard = FLAGS_restore_shard,
                                         .slots = FLAGS_restore_slots,
-                                        .deployment = FLAGS_restore_deployment,
+                                        .cluster_id = FLAGS_restore_cluster_id,
                                         .json = FLAGS_print_json});
   }
   // After a restart in place (restart_process.h), ps and pgrep would know this process as "exe".
@@ -202,11 +211,14 @@ int main(int argc, char** argv) {
   require(server.read_secret_files(), EX_CONFIG);
   require(server.resolve_hosts(), EX_CONFIG);
   if (FLAGS_check_config) {
-    std::puts("The settings are valid. The data and the file of import_rdb were not checked.");
+    std::puts("The settings are valid. The stored data and the import_rdb file were not checked.");
     std::fflush(stdout);
     _exit(0);  // only run() closes the server's event loop
   }
-  require(server.start(), 1);
+  // A service manager retries after EX_TEMPFAIL, so the node returns once there is disk space.
+  const raftkv::Result<> started = server.start();
+  require(started,
+          !started && started.error().code == raftkv::ErrorCode::kDiskFull ? EX_TEMPFAIL : 1);
   require(server.check_settings_for_members(), EX_CONFIG);
   server.run();
   return 0;

@@ -5,6 +5,13 @@ raftkv_use_profile(raftkv_next_release plain)
 add_executable(raftkv-server-next)
 target_link_libraries(raftkv-server-next PRIVATE raftkv_next_release raftkv_main)
 set_target_properties(raftkv-server-next PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+# next/ has both programs under their usual names, because raftkv-cli restore starts the server beside it.
+add_executable(raftkv-cli-next ${CMAKE_SOURCE_DIR}/client/cli/cli_main.cc)
+target_link_libraries(raftkv-cli-next PRIVATE raftkv_next_release raftkv_cli)
+raftkv_use_profile(raftkv-cli-next json)
+set_target_properties(raftkv-cli-next PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/next OUTPUT_NAME raftkv-cli)
+file(MAKE_DIRECTORY ${CMAKE_BINARY_DIR}/next)
+file(CREATE_LINK ../raftkv-server-next ${CMAKE_BINARY_DIR}/next/raftkv-server SYMBOLIC)
 
 # A log and a store of snapshots in memory, which can crash and be damaged.
 add_library(raftkv_memory_stores STATIC support/memory_log_store.cc support/snapshot_memory.cc)
@@ -13,15 +20,16 @@ raftkv_use_profile(raftkv_memory_stores plain)
 raftkv_unite(raftkv_memory_stores 2)
 
 # The checker of histories: a library for the simulator, and a program for chaos runs.
-raftkv_module(check DIRS check EXCLUDE "/check/test/[^/]*$" "/check/main\\.cc$"
+raftkv_module(linearizability DIRS linearizability
+  EXCLUDE "/linearizability/test/[^/]*$" "/linearizability/main\\.cc$"
   LINK absl::flat_hash_map fmt::fmt nlohmann_json::nlohmann_json PROFILE json UNIT 20)
-add_executable(raftkv-check check/main.cc)
-target_link_libraries(raftkv-check PRIVATE raftkv_check raftkv_cli)
+add_executable(raftkv-check linearizability/main.cc)
+target_link_libraries(raftkv-check PRIVATE raftkv_linearizability raftkv_cli)
 raftkv_use_profile(raftkv-check json)
 set_target_properties(raftkv-check PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
-raftkv_test(check/test PROGRAM check_test ONE_THREAD LINK raftkv_check LONG Performance.*)
-add_test(NAME check/empty_history COMMAND raftkv-check /dev/null)
-set_tests_properties(check/empty_history PROPERTIES PASS_REGULAR_EXPRESSION "holds no operation")
+raftkv_test(linearizability/test PROGRAM linearizability_test ONE_THREAD LINK raftkv_linearizability LONG Performance.*)
+add_test(NAME linearizability/empty_history COMMAND raftkv-check /dev/null)
+set_tests_properties(linearizability/empty_history PROPERTIES PASS_REGULAR_EXPRESSION "holds no operation")
 
 # tests/unit mirrors the source tree, with one program for each folder.
 raftkv_test(unit/base ONE_THREAD LINK raftkv_base)
@@ -48,8 +56,8 @@ raftkv_test(unit/client/cli LINK raftkv_fake_node raftkv_cli)
 raftkv_test(unit/client/shards PROGRAM mover_test ONE_THREAD LINK raftkv_mover)
 raftkv_test(unit/client/migrate ONE_THREAD LINK raftkv_tools)
 
-raftkv_test(contract LINK raftkv_memory_stores LONG RocksSteps.ACrash* TornWrites.AnySet*)
-raftkv_test(steps LINK raftkv_server raftkv_memory_stores LONG Steps/Log*/IoError Steps/*/NoSpace)
+raftkv_test(log_store LINK raftkv_memory_stores LONG RocksSteps.ACrash* TornWrites.AnySet*)
+raftkv_test(crash_points LINK raftkv_server raftkv_memory_stores LONG Steps/Log*/IoError Steps/*/NoSpace)
 
 # The simulator: a test with fixed and daily seeds, and a tool that runs any number of seeds.
 file(GLOB sim_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*.cc)
@@ -62,7 +70,7 @@ target_link_libraries(raftkv_sim_book PUBLIC raftkv_replica raftkv_log glog::glo
 raftkv_use_profile(raftkv_sim_book plain)
 raftkv_unite(raftkv_sim_book 5)
 add_library(raftkv_sim STATIC ${sim_sources})
-target_link_libraries(raftkv_sim PUBLIC raftkv_sim_book raftkv_replica raftkv_memory_stores raftkv_check)
+target_link_libraries(raftkv_sim PUBLIC raftkv_sim_book raftkv_replica raftkv_memory_stores raftkv_linearizability)
 raftkv_use_profile(raftkv_sim plain)
 raftkv_unite(raftkv_sim 15)
 file(GLOB sim_shards_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/shards/*.cc)

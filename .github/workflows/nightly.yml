@@ -66,7 +66,7 @@ jobs:
           - name: hostile
             run: scripts/dev/hostile.sh --minutes 30
           - name: upgrade
-            run: scripts/dev/upgrade.sh --minutes 10
+            run: scripts/dev/upgrade.sh --minutes 10 --shards --secure --backup
           - name: fuzz
             run: scripts/dev/fuzz.sh 600 # seconds for each target
           - name: redis-suite

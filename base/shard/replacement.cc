@@ -22,14 +22,14 @@ void list_group(Topology& topology, uint32_t number, ShardInfo group, uint64_t t
 }
 
 bool is_listed(const ShardRecord& record, const Topology& topology) {
-  return !record.detached && record.topology.deployment == topology.deployment &&
+  return !record.detached && record.topology.cluster_id == topology.cluster_id &&
          topology.is_live(record.number) &&
          topology.find(record.number)->grant == record.self().grant;
 }
 
 ReplacementPlan plan_replacement(const Topology& granted, std::span<const ShardRecord> survivors,
                                  const std::map<uint32_t, ShardRecord>& replacements) {
-  ReplacementPlan plan{.topology = {.deployment = granted.deployment, .shards = granted.shards}};
+  ReplacementPlan plan{.topology = {.cluster_id = granted.cluster_id, .shards = granted.shards}};
   SlotMap& slots = plan.topology.slots;
   for (const ShardRecord& survivor : survivors) {
     plan.topology.merge(survivor.topology);
@@ -39,7 +39,7 @@ ReplacementPlan plan_replacement(const Topology& granted, std::span<const ShardR
   // Restored data may have a handoff that no survivor has heard of. A salvaged log may end with one
   // that was undone, so the survivors win a tie.
   for (const auto& [number, record] : replacements) {
-    if (record.topology.deployment == granted.deployment) slots.merge(record.topology.slots);
+    if (record.topology.cluster_id == granted.cluster_id) slots.merge(record.topology.slots);
   }
   // A survivor's own log decides about its slots, whatever the others have heard.
   for (const ShardRecord& survivor : survivors) {

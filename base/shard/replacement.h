@@ -23,7 +23,7 @@ struct ReplacementPlan {
 };
 
 // `granted` lists the replacements. `replacements` has their records by number; that of an empty
-// cluster is empty. The plan is final only if `survivors` has the record of each other shard, read
+// group is empty. The plan is final only if `survivors` has the record of each other shard, read
 // after that shard has committed the grants.
 ReplacementPlan plan_replacement(const Topology& granted, std::span<const ShardRecord> survivors,
                                  const std::map<uint32_t, ShardRecord>& replacements);

@@ -65,12 +65,12 @@ Result<SlotSet> SlotSet::parse(std::string_view text) {
     if (!parse_number(part.substr(0, dash), range.first) ||
         !parse_number(part.substr(dash == std::string_view::npos ? 0 : dash + 1), range.last) ||
         range.first > range.last || range.last >= kSlotCount) {
-      return std::unexpected("slots are numbers from 0 to 16383, as in 0-99,200; not '" +
-                             std::string(part.substr(0, 40)) + "'");
+      return std::unexpected("invalid slot range '" + std::string(part.substr(0, 40)) +
+                             "'; slots must be between 0 and 16383 (example: 0-99,200)");
     }
     for (uint32_t slot = range.first; slot <= range.last; ++slot) {
       if (slots.bits_[slot]) {
-        return std::unexpected("the slot " + std::to_string(slot) + " is named twice");
+        return std::unexpected("slot " + std::to_string(slot) + " is specified more than once");
       }
       slots.bits_[slot] = true;
     }

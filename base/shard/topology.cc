@@ -183,27 +183,27 @@ bool Topology::is_live(uint32_t number) const {
 void Topology::merge(const Topology& other) {
   for (const auto& [number, theirs] : other.shards) {
     ShardInfo& ours = shards.try_emplace(number, theirs).first->second;
-    const bool same_group = theirs.grant == ours.grant && theirs.cluster_id == ours.cluster_id;
+    const bool same_group = theirs.grant == ours.grant && theirs.shard_id == ours.shard_id;
     if (theirs.grant > ours.grant || (same_group && theirs.revision > ours.revision)) ours = theirs;
   }
   slots.merge(other.slots);
 }
 
 Result<> Topology::validate() const {
-  if (deployment.empty()) return std::unexpected("it names no deployment");
-  if (!is_live(1)) return std::unexpected("it lacks shard 1");
+  if (cluster_id.empty()) return std::unexpected("the cluster ID is missing");
+  if (!is_live(1)) return std::unexpected("shard 1 is missing");
   for (const SlotMap::Range& range : slots.ranges()) {
     if (!is_live(range.owner.shard))
-      return std::unexpected("no shard owns the slots " + SlotSet(range.slots).text());
+      return std::unexpected("no shard owns slots " + SlotSet(range.slots).text());
   }
   return {};
 }
 
 std::string Topology::encode() const {
   std::string text;
-  put_line(text, "deployment", deployment);
+  put_line(text, "cluster_id", cluster_id);
   for (const auto& [number, shard] : shards) {
-    put_line(text, "shard", number, shard.grant.generation, shard.grant.token, shard.cluster_id,
+    put_line(text, "shard", number, shard.grant.generation, shard.grant.token, shard.shard_id,
              shard.revision, shard.left, shard.term, shard.leader);
     for (const ShardNode& node : shard.nodes) {
       put_line(text, "node", node.id, node.client_host, node.client_port, node.peer_host,
@@ -223,14 +223,14 @@ Result<Topology> Topology::decode(std::string_view text) {
   std::vector<SlotMap::Range> ranges;
   const auto read_line = [&](std::string_view words) {
     const std::string_view name = take_until(words, ' ');
-    if (name == "deployment") return read_fields(words, topology.deployment);
+    if (name == "cluster_id") return read_fields(words, topology.cluster_id);
     if (name == "shard") {
       uint32_t number = 0;
       if (!parse_number(take_until(words, ' '), number) || !is_shard_number(number)) return false;
       const auto [at, fresh] = topology.shards.try_emplace(number);
       shard = &at->second;
       return fresh &&
-             read_fields(words, shard->grant.generation, shard->grant.token, shard->cluster_id,
+             read_fields(words, shard->grant.generation, shard->grant.token, shard->shard_id,
                          shard->revision, shard->left, shard->term, shard->leader);
     }
     if (name == "node" && shard != nullptr && shard->nodes.size() < kShardNodesMax) {
@@ -249,10 +249,11 @@ Result<Topology> Topology::decode(std::string_view text) {
   for (size_t line = 1; !text.empty(); ++line) {
     if (read_line(take_until(text, '\n'))) continue;
     return std::unexpected("line " + std::to_string(line) +
-                           " is malformed, or repeats a shard or a slot");
+                           " is malformed, or contains a duplicate shard or slot");
   }
   for (const auto& [number, info] : topology.shards) {
-    if (info.nodes.empty()) return std::unexpected("shard " + std::to_string(number) + " is empty");
+    if (info.nodes.empty())
+      return std::unexpected("shard " + std::to_string(number) + " has no nodes");
   }
   const SlotMap unowned;
   topology.slots.rebuild([&](uint16_t slot) { return owner_until(ranges, slot, unowned); });
@@ -272,7 +273,7 @@ bool ShardRecord::is_alone() const {
 
 Topology ShardRecord::merged_with(const Topology& other, uint32_t sender) const {
   Topology merged = topology;
-  if (other == topology || other.deployment != topology.deployment) return merged;
+  if (other == topology || other.cluster_id != topology.cluster_id) return merged;
   Topology entries{.shards = other.shards};
   std::erase_if(entries.shards, [&](const auto& entry) {
     const ShardInfo* known = topology.find(entry.first);
@@ -307,7 +308,7 @@ Topology ShardRecord::merged_with(const Topology& other, uint32_t sender) const 
 std::string ShardRecord::encode() const {
   if (number == 0) return "";
   std::string text;
-  put_line(text, "self", number, detached, trimming, shared_version, required_version,
+  put_line(text, "self", number, detached, cleaning, shared_version, required_version,
            importing.text(), import_epoch, definitions_version, definitions_settled, replaced,
            data_time_ms);
   for (const auto& [slots, unix_ms] : restored) put_line(text, "restored", slots.text(), unix_ms);
@@ -319,20 +320,21 @@ Result<ShardRecord> ShardRecord::decode(std::string_view text) {
   if (text.empty()) return record;
   std::string_view words = take_until(text, '\n');
   if (take_until(words, ' ') != "self" ||
-      !read_fields(words, record.number, record.detached, record.trimming, record.shared_version,
+      !read_fields(words, record.number, record.detached, record.cleaning, record.shared_version,
                    record.required_version, record.importing, record.import_epoch,
                    record.definitions_version, record.definitions_settled, record.replaced,
                    record.data_time_ms)) {
-    return std::unexpected("its first line is malformed");
+    return std::unexpected("the first line is malformed");
   }
   while (text.starts_with("restored ")) {
     take_until(text, ' ');
     auto& [slots, unix_ms] = record.restored.emplace_back();
     if (!read_fields(take_until(text, '\n'), slots, unix_ms))
-      return std::unexpected("a line of restored slots is malformed");
+      return std::unexpected("a 'restored' line is malformed");
   }
   auto topology = RAFTKV_TRY(Topology::decode(text));
-  if (topology.find(record.number) == nullptr) return std::unexpected("it lacks its own shard");
+  if (topology.find(record.number) == nullptr)
+    return std::unexpected("this shard is not listed in the stored topology");
   record.topology = std::move(topology);
   return record;
 }

@@ -1,4 +1,4 @@
-// Which shards a deployment has, and which of them owns each slot (docs/internals/shards.md). Each
+// Which shards a cluster has, and which of them owns each slot (docs/internals/shards.md). Each
 // shard has a copy in its log. Copies are merged, so they converge in whatever order they meet.
 #pragma once
 
@@ -40,7 +40,7 @@ struct ShardGrant {
 // Of two versions, the one with the higher grant wins, and then the one with the higher revision.
 struct ShardInfo {
   ShardGrant grant{};
-  std::string cluster_id{};
+  std::string shard_id{};
   // Only the shard itself raises the revision, when it changes one of the fields below.
   uint64_t revision = 0;
   bool left = false;  // it owns no slot, and will never take one again
@@ -97,7 +97,7 @@ class SlotMap {
 };
 
 struct Topology {
-  std::string deployment{};                // a random id; empty: there is no topology
+  std::string cluster_id{};                // a random id; empty: there is no topology
   std::map<uint32_t, ShardInfo> shards{};  // by number, also those that have left
   SlotMap slots{};
 
@@ -105,15 +105,15 @@ struct Topology {
   // The numbers of the shards that have not left.
   std::vector<uint32_t> live_shards() const;
   bool is_live(uint32_t number) const;
-  // Takes what is newer in `other`, which must be of the same deployment. A shard uses
+  // Takes what is newer in `other`, which must be of the same cluster. A shard uses
   // ShardRecord::merged_with() instead, which does not trust everything.
   void merge(const Topology& other);
-  // Checks that it has a deployment and shard 1, and that each slot has an owner that has not left.
+  // Checks that it has a cluster ID and shard 1, and that each slot has an owner that has not left.
   Result<> validate() const;
 
   // Lines of words:
-  //   deployment ID
-  //   shard NUMBER GENERATION TOKEN CLUSTER_ID REVISION LEFT TERM LEADER
+  //   cluster_id ID
+  //   shard NUMBER GENERATION TOKEN SHARD_ID REVISION LEFT TERM LEADER
   //   node ID CLIENT_HOST CLIENT_PORT PEER_HOST PEER_PORT      (of the shard above)
   //   slots FIRST LAST SHARD EPOCH HANDOFF_MS                  (ascending)
   // An empty word is written as "-". decode() checks the form, and accepts parts of a topology.
@@ -135,11 +135,11 @@ struct RestoredSlots {
 struct ShardRecord {
   static constexpr std::string_view kSnapshotPart = "shard";
 
-  uint32_t number = 0;  // 0: the Raft group has never joined a deployment
+  uint32_t number = 0;  // 0: the Raft group has never joined a cluster
   // The data were restored, or the group was replaced. The topology is frozen until the next JOIN,
   // and describes the data.
   bool detached = false;
-  bool trimming = false;  // there may be keys of slots that it neither owns nor imports
+  bool cleaning = false;  // there may be keys of slots that it neither owns nor imports
   // The version of its users, libraries and cluster-wide settings, which shard 1 counts; and the
   // version that it needs before it serves.
   uint64_t shared_version = 0;
@@ -161,7 +161,7 @@ struct ShardRecord {
   const ShardInfo& self() const { return topology.shards.at(number); }
   // All slots if `number` is 0. Keys of other slots are hidden from clients.
   SlotSet owned() const;
-  // True if it has joined no deployment, or is shard 1, owns all slots, and all others have left.
+  // True if it has joined no cluster, or is shard 1, owns all slots, and all others have left.
   bool is_alone() const;
 
   // The topology after this shard has heard `other` from the shard `sender`, or from a client if

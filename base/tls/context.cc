@@ -42,7 +42,8 @@ std::unexpected<Error> tls_config_error(std::string_view name, std::string_view 
 
 std::unexpected<Error> openssl_file_error(const PemFile& file) {
   const char* const reason = ERR_reason_error_string(ERR_peek_error());
-  return tls_config_error(file.name, fmt::format("OpenSSL refuses it ({})", reason ? reason : "?"));
+  return tls_config_error(file.name,
+                          fmt::format("rejected by OpenSSL ({})", reason ? reason : "?"));
 }
 
 Bio memory_bio_for(const PemFile& file) {
@@ -64,9 +65,10 @@ Result<std::vector<Certificate>> certificates_in(const PemFile& file) {
     all.emplace_back(next);
   }
   if (ERR_GET_REASON(ERR_peek_last_error()) != PEM_R_NO_START_LINE) {
-    return tls_config_error(file.name, "a certificate in it is damaged or incomplete");
+    return tls_config_error(file.name, "the file contains a damaged or incomplete certificate");
   }
-  if (all.empty()) return tls_config_error(file.name, "it has no certificate in PEM format");
+  if (all.empty())
+    return tls_config_error(file.name, "the file contains no certificate in PEM format");
   ERR_clear_error();
   return all;
 }
@@ -149,11 +151,12 @@ Result<> use_key(SSL_CTX* context, const Credentials& credentials) {
       PEM_read_bio_PrivateKey(memory_bio_for(file).get(), nullptr, no_passphrase, nullptr));
   if (key == nullptr) {
     return tls_config_error(file.name, file.text.contains("ENCRYPTED")
-                                           ? "the key is encrypted; decrypt it with openssl pkey"
-                                           : "it has no private key in PEM format");
+                                           ? "the key is encrypted; decrypt it with 'openssl pkey'"
+                                           : "the file contains no private key in PEM format");
   }
   if (X509_check_private_key(SSL_CTX_get0_certificate(context), key.get()) != 1) {
-    return tls_config_error(file.name, "this is not the key of " + credentials.certificate.name);
+    return tls_config_error(file.name,
+                            "the private key does not match " + credentials.certificate.name);
   }
   if (SSL_CTX_use_PrivateKey(context, key.get()) != 1) return openssl_file_error(file);
   return {};
@@ -180,14 +183,17 @@ Result<> use_protocols(SSL_CTX* context, const std::string& protocols) {
     }
     versions.push_back(older ? TLS1_2_VERSION : TLS1_3_VERSION);
   }
-  if (versions.empty()) return tls_config_error("--tls_protocols", "give TLSv1.2, TLSv1.3 or both");
+  if (versions.empty())
+    return tls_config_error("--tls_protocols", "specify TLSv1.2, TLSv1.3 or both");
   SSL_CTX_set_min_proto_version(context, std::ranges::min(versions));
   SSL_CTX_set_max_proto_version(context, std::ranges::max(versions));
   return {};
 }
 
 Result<> use_algorithms(SSL_CTX* context, const Algorithms& algorithms) {
-  constexpr std::string_view kUnknown = "OpenSSL knows none of these; see openssl ciphers";
+  constexpr std::string_view kUnknown =
+      "OpenSSL does not support any of these ciphers; run 'openssl ciphers' to list the supported "
+      "ones";
   if (SSL_CTX_set_cipher_list(context, algorithms.ciphers.c_str()) != 1) {
     return tls_config_error("--tls_ciphers", kUnknown);
   }
@@ -225,7 +231,7 @@ Result<> read_file(const Credentials::Source& source, PemFile& file) {
   file.name = fmt::format("{}={}", source.flag, source.path);
   const auto failure = [&file] {
     return tls_config_error(file.name,
-                            "it can't be read: " + std::generic_category().message(errno));
+                            "could not read the file: " + std::generic_category().message(errno));
   };
   // Opening a FIFO must not wait for a writer.
   const Descriptor input(::open(source.path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
@@ -235,7 +241,7 @@ Result<> read_file(const Credentials::Source& source, PemFile& file) {
     if (bytes < 0) return failure();
     file.text.append(buffer.data(), static_cast<size_t>(bytes));
     if (file.text.size() > kFileBytesMax)
-      return tls_config_error(file.name, "it has more than 1 MiB");
+      return tls_config_error(file.name, "the file is larger than 1 MiB");
   }
   return {};
 }
@@ -245,7 +251,8 @@ Result<> read_file(const Credentials::Source& source, PemFile& file) {
 Result<Credentials> Credentials::read(const Source& certificate, const Source& key,
                                       const Source& authorities) {
   if (certificate.path.empty() != key.path.empty()) {
-    return std::unexpected(fmt::format("give {} and {} together", certificate.flag, key.flag));
+    return std::unexpected(
+        fmt::format("{} and {} must be specified together", certificate.flag, key.flag));
   }
   Credentials all;
   RAFTKV_TRY(read_file(certificate, all.certificate));

@@ -73,7 +73,7 @@ class Context {
   // Each file is optional. Without authorities, those of the system are trusted.
   static Result<Context> for_client(const Credentials& credentials);
   // TLS 1.3 for both sides, with a new key. Nobody can verify its certificate, so the two sides
-  // must authenticate each other by Session::channel_binding().
+  // must authenticate each other by Stream::channel_binding().
   static Context self_signed();
 
   explicit operator bool() const { return context_ != nullptr; }
@@ -87,7 +87,7 @@ class Context {
   bool is_for_host(const std::string& host) const;
 
  private:
-  friend class Session;
+  friend class Stream;
 
   static Result<Context> make(const Credentials& credentials, const Algorithms& algorithms);
 

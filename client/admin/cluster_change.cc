@@ -26,7 +26,7 @@ std::unexpected<ChangeFailure> failure(Kind kind, std::string text) {
 }
 
 std::string unfinished_change_text(const std::string& last_message) {
-  return "it was asked for, but is not finished in time" +
+  return "the change was requested but did not finish in time" +
          (last_message.empty() ? std::string() : " (" + last_message + ")");
 }
 
@@ -51,12 +51,15 @@ class NewNodeProbe {
     if (!address) return address.error().text;
     const NodeStatus there = query_one(*address, kNodeTimeout);
     if (!there.up())
-      return fmt::format("{} does not answer ({}): start it there", client_, there.error);
+      return fmt::format("{} is unreachable ({}); start the node at that address", client_,
+                         there.error);
     if (there.id != id_) {
-      return fmt::format("at {} node {} still runs: stop it, and start node {} there", client_,
-                         there.id, id_);
+      return fmt::format("{} is still in use by node {}; stop that node and start node {} there",
+                         client_, there.id, id_);
     }
-    return "it runs, and the leader does not hear it: its log says why";
+    return "the node is running but has no contact with the leader; check its log. If it was "
+           "started with the wrong --shard_id, empty its data directory and restart it with the "
+           "shard ID shown by 'raftkv-cli members list'";
   }
 
   uint64_t id_;
@@ -160,8 +163,8 @@ ClusterChange::Outcome ClusterChange::add(uint64_t id, const std::string& client
     if (known->client != client || known->peer != peer) {
       return failure(
           ErrorCode::kErrorReply,
-          fmt::format("node {} is a member already, at {} (peers {}); a new node needs an id of "
-                      "its own, and a moved one: raftkv-cli members update",
+          fmt::format("node {} is already a member at {} (peer address {}). To add a new node, use "
+                      "a new ID. If this node has moved, run 'raftkv-cli members update'",
                       id, known->client, known->peer));
     }
     if (!known->voter() && promote && !known->promote) return this->promote(id, false);
@@ -179,9 +182,12 @@ ClusterChange::Outcome ClusterChange::add(uint64_t id, const std::string& client
     const MemberView* member = view.find(id);
     if (member == nullptr || member->voter()) return std::string();
     if (!member->active.value_or(false)) {
-      return fmt::format("node {} is a learner, and silent; {}", id, new_node.error());
+      return fmt::format("node {} was added as a learner but is unresponsive: {}", id,
+                         new_node.error());
     }
-    return fmt::format("node {} is a learner, {} entries behind", id, member->lag.value_or(0));
+    const uint64_t lag = member->lag.value_or(0);
+    return fmt::format("node {} is catching up as a learner ({} {} behind)", id, lag,
+                       lag == 1 ? "entry" : "entries");
   };
   return execute(
       {},
@@ -199,8 +205,8 @@ ClusterChange::Outcome ClusterChange::remove(uint64_t id, bool force) {
         ErrorCode::kErrorReply,
         fmt::format("node {} is not a member; the members are {}", id, members_text(now)));
   }
-  notify_(
-      fmt::format("removing node {}{}", id, now.leader == id ? ", which hands over first" : ""));
+  notify_(fmt::format("removing node {}{}", id,
+                      now.leader == id ? " (transferring leadership first)" : ""));
   std::vector<std::string> args = {"RAFT.MEMBERS", "REMOVE", std::to_string(id)};
   if (force) args.emplace_back("FORCE");
   return execute(
@@ -238,7 +244,7 @@ ClusterChange::Outcome ClusterChange::update(uint64_t id, const std::string& cli
 ClusterChange::Outcome ClusterChange::transfer(uint64_t target) {
   const auto now = RAFTKV_TRY(view());
   const uint64_t before = now.leader;
-  if (before != target) notify_(fmt::format("asking node {} to hand over", before));
+  if (before != target) notify_(fmt::format("asking node {} to transfer leadership", before));
   std::vector<std::string> args = {"RAFT.TRANSFER"};
   if (target != 0) args.push_back(std::to_string(target));
   return execute(

@@ -8,6 +8,7 @@
 #include <map>
 #include <string_view>
 
+#include "base/plural.h"
 #include "client/admin/known_error.h"
 
 namespace raftkv::client {
@@ -24,17 +25,18 @@ std::optional<Finding> unreachable_finding(const NodeStatus& node, const Members
   const std::string address = node.address.to_string();
   const MemberView* member = view.find(node.id);
   if (member == nullptr) {
-    return Finding{
-        "note", Rule::kAddress, 0,
-        fmt::format("{} does not answer ({}), and no member is known by that address.", address,
-                    node.error),
-        "If it leads to a node that is down (--standalone_listen, a forwarded port), start "
-        "that node. Otherwise remove the address from --nodes and from the clients' settings."};
+    return Finding{"note", Rule::kAddress, 0,
+                   fmt::format("{} is unreachable ({}) and is not the address of any member.",
+                               address, node.error),
+                   "If this is the --standalone_listen address or a forwarded port of a node that "
+                   "is down, start that node. Otherwise, remove the address from --nodes and from "
+                   "your clients' configuration."};
   }
   if (const KnownError* known_error = node.known_error) {
     return Finding{
         "warning", known_error->rule, member->id,
-        fmt::format("n{} does not serve this client, as others do: {}", member->id, node.error),
+        fmt::format("This client could not query n{}, although it can query other nodes: {}",
+                    member->id, node.error),
         std::string(known_error->advice)};
   }
   // If the leader can't reach the node either, the leader reports that itself.
@@ -42,14 +44,14 @@ std::optional<Finding> unreachable_finding(const NodeStatus& node, const Members
   // A new leader counts all members as active for a moment, also one that has never answered it.
   if (member->match == 0U) {
     return Finding{"warning", Rule::kUnreachable, member->id,
-                   fmt::format("n{} does not answer: {}: {}", member->id, address, node.error),
-                   fmt::format("Start n{} again, if it is down.", member->id)};
+                   fmt::format("n{} is unreachable: {}: {}", member->id, address, node.error),
+                   fmt::format("If n{} is down, restart it.", member->id)};
   }
   return Finding{"warning", Rule::kUnreachable, member->id,
-                 fmt::format("n{} answers the leader, and not this machine: {}: {}", member->id,
-                             address, node.error),
-                 "Clients on this machine can't reach it either. Check the firewall, and whether "
-                 "--listen is an address that they reach."};
+                 fmt::format("n{} is reachable from the leader, but not from this machine: {}: {}",
+                             member->id, address, node.error),
+                 "Clients on this machine cannot reach the node either. Check the firewall, and "
+                 "make sure that --listen is an address they can reach."};
 }
 
 // The finding about a node that answers this client, but not the leader.
@@ -62,11 +64,12 @@ std::optional<Finding> cut_off_finding(const NodeStatus& node, const NodeStatus&
     const bool unwritable = one.rule == Rule::kDiskFull || one.rule == Rule::kLostData;
     if (one.node == node.id && unwritable) return std::nullopt;
   }
-  return Finding{"warning", Rule::kCutOff, member->id,
-                 fmt::format("n{} runs, but is cut off from the leader.", member->id),
-                 fmt::format("Fix the network or the firewall: n{} and the other nodes must reach "
-                             "each other's peer ports (its own is {}).",
-                             member->id, member->peer)};
+  return Finding{
+      "warning", Rule::kCutOff, member->id,
+      fmt::format("n{} is running, but is cut off from the leader.", member->id),
+      fmt::format("Fix the network or the firewall: n{} and the other nodes must be able to reach "
+                  "each other's peer ports. The peer address of n{} is {}.",
+                  member->id, member->id, member->peer)};
 }
 
 // The rules that explain why a node is missing, from the least to the most specific.
@@ -102,11 +105,12 @@ void add(std::vector<Finding>& all, Finding finding) {
 void recognize_partition(const ClusterStatus& status, std::vector<Finding>& all) {
   const auto majority = std::ranges::find(all, Rule::kMajority, &Finding::rule);
   if (majority == all.end() || status.up <= status.members / 2) return;
-  majority->what = fmt::format("{} of {} voters run, but they are cut off from each other. {}",
-                               status.up, status.members, majority->what);
+  majority->what =
+      fmt::format("{} of {} voters are running, but they are cut off from each other. {}",
+                  status.up, status.members, majority->what);
   majority->advice =
-      "Fix the network or the firewall: the nodes must reach each other's peer ports. If their "
-      "addresses have changed, give each node a --cluster with the new ones.";
+      "Fix the network or the firewall: the nodes must be able to reach each other's peer ports. "
+      "If their addresses have changed, set --cluster to the new addresses on each node.";
 }
 
 // Removes the findings of rule `symptom` if there is one of rule `cause`. The symptom comes from a
@@ -126,8 +130,9 @@ void merge_founders(std::vector<Finding>& all) {
     Finding merged = *std::ranges::find(all, text, &Finding::awaits);
     std::erase_if(all, [&](const Finding& one) { return one.awaits == text; });
     merged.node = 0;
-    merged.what = fmt::format("n{} and n{} have no cluster yet: each waits for {}.",
-                              fmt::join(ids.begin(), ids.end() - 1, ", n"), ids.back(), text);
+    merged.what =
+        fmt::format("n{} and n{} have not bootstrapped the cluster yet: they are waiting for {}.",
+                    fmt::join(ids.begin(), ids.end() - 1, ", n"), ids.back(), text);
     all.push_back(std::move(merged));
   }
 }
@@ -137,33 +142,41 @@ std::vector<Finding> findings_of_shard(const ProbedShard& shard, std::string& su
   const auto diagnosis = diagnose(shard.status);
   if (!diagnosis && shard.slots.empty() && shard.number > 1 && first.known_error == nullptr) {
     return {{"error", Rule::kUnreachable, 0,
-             fmt::format("No node answers ({}: {}). The shard has no slots.",
+             fmt::format("No node is reachable ({}: {}). The shard owns no slots.",
                          first.address.to_string(), first.error),
-             fmt::format("Start its nodes. If they are lost: raftkv-cli shards remove {} --force",
+             fmt::format("Start the shard's nodes. If they are permanently lost, run: raftkv-cli "
+                         "shards remove {} --force",
                          shard.number)}};
   }
   if (!diagnosis) {
-    return {{"error", Rule::kUnreachable, 0,
-             fmt::format("No node answers ({}: {}), so its {} slots may not be served.",
-                         first.address.to_string(), first.error, shard.slots.size()),
-             std::string(first.known_error != nullptr
-                             ? first.known_error->advice
-                             : "Start its nodes. If they have new addresses, run raftkv-cli shards "
-                               "create with an address of each shard. If their data are lost, "
-                               "docs/operating/recovery.md says how to replace the shard.")}};
+    return {
+        {"error", Rule::kUnreachable, 0,
+         fmt::format("No node is reachable ({}: {}), so the shard's {} may be unavailable.",
+                     first.address.to_string(), first.error, plural(shard.slots.size(), "slot")),
+         std::string(
+             first.known_error != nullptr
+                 ? first.known_error->advice
+                 : "Start the shard's nodes. If their addresses have changed, run 'raftkv-cli "
+                   "shards create' with one address for each shard. If their data is lost, see "
+                   "docs/operating/recovery.md for how to replace the shard.")}};
   }
   summary +=
       fmt::format("{}shard {}: {}", summary.empty() ? "" : "\n", shard.number, diagnosis->summary);
   std::vector<Finding> findings = diagnosis->findings;
   const NodeStatus* leader = shard.status.leader();
-  // An empty cluster at the addresses of shard 1 finds nothing wrong with itself.
+  // An empty Raft group at the addresses of shard 1 finds nothing wrong with itself.
   const bool alone = leader != nullptr && !leader->shard.configured;
   if (!shard.listed || alone) {
+    // These findings already say what to do with the shard.
+    const bool has_advice = std::ranges::any_of(findings, [](const Finding& one) {
+      return one.rule == Rule::kShardLeft || one.rule == Rule::kShardDetached;
+    });
     findings.push_back(
         {"error", Rule::kOtherCluster, 0,
-         fmt::format("The cluster of {} is not a part of this deployment.",
-                     first.address.to_string()),
-         "Check --nodes. If it is to join: raftkv-cli shards add, or shards replace."});
+         fmt::format("The shard at {} is not part of this cluster.", first.address.to_string()),
+         has_advice ? "Check --nodes."
+                    : "Check --nodes. If the shard should join this cluster, run 'raftkv-cli "
+                      "shards add' or 'raftkv-cli shards replace'."});
   }
   return findings;
 }
@@ -193,11 +206,12 @@ void add_crowded_machines(const std::vector<ProbedShard>& shards, std::vector<Fi
     // While there is much room, as in a trial, nothing has to be done yet.
     all.push_back(
         {machine.resident > machine.memory / 2 ? "warning" : "note", Rule::kProcessMemory, 0,
-         fmt::format("The {} nodes on the machine of {} may take {} MiB for data together "
-                     "(maxmemory), and it has {} MiB. The kernel kills a process that needs more.",
+         fmt::format("{} nodes, including {}, run on the same machine. Their combined maxmemory is "
+                     "{} MiB, and the machine has {} MiB of RAM. If it runs out of memory, the OOM "
+                     "killer may terminate a node.",
                      machine.nodes.size(), machine.nodes.front(), machine.allowed >> 20,
                      machine.memory >> 20),
-         fmt::format("Set maxmemory of each to about {} MiB, or move nodes to other machines.",
+         fmt::format("Set maxmemory to about {} MiB on each node, or move nodes to other machines.",
                      (machine.memory / 10 * 4 / machine.nodes.size()) >> 20)});
   }
 }
@@ -225,7 +239,7 @@ std::optional<Diagnosis> diagnose(const ClusterStatus& status) {
   // What a shard passes on from another one is a moment old, and that shard is asked itself.
   for (Finding& one : all) {
     if (one.rule == Rule::kShardUnhealthy)
-      one = {"good", Rule::kWell, 0, "Its own nodes are well.", ""};
+      one = {"good", Rule::kWell, 0, "The nodes of this shard are healthy.", ""};
   }
   std::ranges::stable_sort(all, {}, severity_rank);
   recognize_partition(status, all);

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "client/admin/deployment.h"
+#include "client/admin/cluster_probe.h"
 #include "client/admin/finding.h"
 
 namespace raftkv::client {

@@ -25,7 +25,7 @@ std::vector<Event> parse_events(const Reply& reply, const std::string& node);
 // "2026-03-01 14:02:11", in local time.
 std::string local_time_text(std::time_t unix_s);
 
-// "2026-03-01 14:02:11.204 n2   note     n2 leads in term 5.", in local time.
+// "2026-03-01 14:02:11.204 n2   note     n2 is the leader in term 5.", in local time.
 std::string event_line(const Event& event);
 
 }  // namespace raftkv::client

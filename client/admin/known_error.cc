@@ -13,52 +13,58 @@ using ConnectionFailure = Connection::Failure;
 constexpr std::pair<std::string_view, KnownError> kErrorsByCode[] = {
     {"NOAUTH",
      {Rule::kPassword,
-      "Give the nodes' password with --password_file, or in RAFTKV_PASSWORD, and a --user unless "
-      "it is that of `default`."}},
+      "Specify the password with --password_file or RAFTKV_PASSWORD. For a user other than "
+      "`default`, also specify --user."}},
     {"WRONGPASS",
      {Rule::kPassword,
-      "Check --user, and --password_file (or RAFTKV_PASSWORD, REDISCLI_AUTH). If other nodes "
-      "accept that password without a user, write it into this node's --requirepass_file, and send "
-      "the node SIGHUP (systemctl reload raftkv)."}},
+      "Check --user and the password (--password_file, RAFTKV_PASSWORD or REDISCLI_AUTH). If other "
+      "nodes accept this password for the default user, add it to this node's --requirepass_file "
+      "and send the node SIGHUP (systemctl reload raftkv)."}},
     {"NOPERM",
      {Rule::kPassword,
-      "Give a --user that may run this command, or change its rules with ACL SETUSER."}},
+      "Specify a --user that is allowed to run this command, or grant the permission with ACL "
+      "SETUSER."}},
     {"DENIED",
      {Rule::kProtected,
-      "A node that has no password answers its own machine only: ask it there, or start it with a "
-      "--requirepass_file. All nodes need the same settings for passwords and TLS."}},
+      "A node without a password accepts only local connections. Run the command on the node's "
+      "machine, or start the node with --requirepass_file. All nodes need the same password and "
+      "TLS settings."}},
     {"NOTLS",
      {Rule::kTls,
-      "Give --tls, and --cacert unless a public authority has issued its certificate."}},
+      "Specify --tls, and also --cacert unless the node's certificate was issued by a public CA."}},
 };
 
 constexpr KnownError kTooManyClients = {
     Rule::kNoPlace,
-    "It is at its connection limit. On its machine, raise maxclients in the settings file, and run "
-    "systemctl reload raftkv (SIGHUP); or stop applications that keep connections which they do "
-    "not need."};
+    "The node has reached its connection limit. Increase maxclients in its settings file and run "
+    "'systemctl reload raftkv' (or send SIGHUP). Alternatively, stop applications that keep "
+    "unneeded connections open."};
 
 constexpr std::pair<ConnectionFailure, KnownError> kErrorsByFailure[] = {
     {ConnectionFailure::kNoAnswer,
      {Rule::kHangs,
-      "It accepts connections but does not answer: a long command blocks it, or its process is "
-      "stopped. Check its log, and its process state with ps."}},
-    {ConnectionFailure::kSpeaksTls, {Rule::kPort, "Something there speaks TLS: give --tls."}},
+      "The node accepts connections but does not respond: it is blocked by a long-running command, "
+      "or its process is suspended. Check its log, and check the process state with ps."}},
+    {ConnectionFailure::kSpeaksTls, {Rule::kPort, "This port expects TLS; specify --tls."}},
     {ConnectionFailure::kSpeaksHttp,
-     {Rule::kPort, "That port speaks HTTP: give the client port, which is 1000 lower."}},
-    {ConnectionFailure::kUntrustedCertificate, {Rule::kTls, "Give its authority with --cacert."}},
+     {Rule::kPort,
+      "This is an HTTP port; use the client port instead (the HTTP port minus 1000)."}},
+    {ConnectionFailure::kUntrustedCertificate,
+     {Rule::kTls, "Use --cacert to specify the CA that issued the node's certificate."}},
     {ConnectionFailure::kOutdatedCertificate,
      {Rule::kTls,
-      "Renew the certificate that is out of date: that in the node's tls_cert_file, which the node "
-      "reads by itself, or that of the authority in --cacert. If both are valid, set this "
-      "machine's clock. raftkv-cli doctor --insecure says more."}},
+      "Either the node's certificate (tls_cert_file) or the CA certificate in --cacert has expired "
+      "and must be renewed. The node reloads its certificate automatically. If both certificates "
+      "are still valid, check this machine's clock. For details, run 'raftkv-cli doctor "
+      "--insecure'."}},
     {ConnectionFailure::kCertificateOfOtherHost,
      {Rule::kTls,
-      "Give the node a certificate that names the host in its address, or give a name that its "
-      "certificate has with --sni."}},
+      "Issue a certificate that matches the node's host name or IP address, or use --sni to "
+      "specify a name listed in the current certificate."}},
     {ConnectionFailure::kOwnCertificateRefused,
      {Rule::kTls,
-      "Give --cert and --key of a valid certificate from an authority in its tls_ca_cert_file."}},
+      "Use --cert and --key to specify a valid client certificate issued by a CA in the node's "
+      "tls_ca_cert_file."}},
 };
 
 template <typename Key>
@@ -80,11 +86,17 @@ const KnownError* known_error_of_reply(std::string_view error) {
 
 std::string_view password_advice(std::string_view error) {
   if (error.starts_with("NOAUTH "))
-    return "give the password with --password_file, or in RAFTKV_PASSWORD, and its --user";
+    return "Specify the password with --password_file or RAFTKV_PASSWORD, and the user with --user";
   if (error.starts_with("WRONGPASS "))
-    return "check --user, and the password in --password_file, or in RAFTKV_PASSWORD";
-  if (error.starts_with("NOPERM ")) return "give a --user that may do that";
+    return "Check --user and the password in --password_file or RAFTKV_PASSWORD";
+  if (error.starts_with("NOPERM ")) return "Specify a --user that has this permission";
   return {};
+}
+
+std::string with_advice(std::string_view error, std::string_view advice) {
+  std::string text(error);
+  if (!advice.empty()) text.append(error.ends_with('.') ? " " : ". ").append(advice);
+  return text;
 }
 
 }  // namespace raftkv::client

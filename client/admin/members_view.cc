@@ -70,7 +70,7 @@ Result<MembersView> parse_members(const Reply& reply) {
   MembersView view;
   bool readable = true;
   const bool is_map = for_each_field(reply, [&](std::string_view name, const Reply& value) {
-    if (name == "cluster_id") view.cluster_id = value.text;
+    if (name == "shard_id") view.shard_id = value.text;
     if (name == "answered_by") view.answered_by = reply_as_uint(value);
     if (name == "leader") view.leader = reply_as_uint(value);
     if (name == "term") view.term = reply_as_uint(value);
@@ -82,7 +82,7 @@ Result<MembersView> parse_members(const Reply& reply) {
     }
   });
   if (!is_map || !readable || view.answered_by == 0 || view.phase.empty()) {
-    return std::unexpected("it does not answer RAFT.MEMBERS LIST as a RaftKV node does");
+    return std::unexpected("unexpected reply to RAFT.MEMBERS LIST; this may not be a RaftKV node");
   }
   return view;
 }
@@ -123,7 +123,7 @@ Result<MembersView> query_members(const std::vector<Address>& nodes, Deadline de
       }
       answered = true;
       errors[node.to_string()] =
-          view->leader == 0 ? "knows no leader" : fmt::format("follows node {}", view->leader);
+          view->leader == 0 ? "no known leader" : fmt::format("follower of node {}", view->leader);
       const MemberView* leader = view->find(view->leader);
       if (leader == nullptr) continue;
       if (const auto address = parse_address(leader->client)) todo.push_front(*address);
@@ -137,7 +137,7 @@ Result<MembersView> query_members(const std::vector<Address>& nodes, Deadline de
     }
     std::this_thread::sleep_until(std::min(deadline, Clock::now() + kRoundPause));
   }
-  return std::unexpected(fmt::format("no leader answered in time ({})", errors_text()));
+  return std::unexpected(fmt::format("no leader responded in time ({})", errors_text()));
 }
 
 }  // namespace raftkv::client

@@ -31,7 +31,7 @@ struct MemberView {
 };
 
 struct MembersView {
-  std::string cluster_id;
+  std::string shard_id;
   uint64_t answered_by = 0;  // the node that sent this
   uint64_t leader = 0;       // 0: none known
   uint64_t term = 0;

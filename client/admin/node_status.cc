@@ -51,7 +51,7 @@ Result<> ask_all(NodeStatus& node, const std::vector<Question>& questions, Conne
     if (!reply) {
       node.known_error = known_error_of(connection.failure());
       const bool silent = connection.failure() == Connection::Failure::kNoAnswer;
-      return std::unexpected(silent ? "no answer in time" : reply.error());
+      return std::unexpected(silent ? "request timed out" : reply.error());
     }
     RAFTKV_TRY(parse_status_reply(node, question, *reply));
   }
@@ -89,10 +89,10 @@ bool in_different_clusters(const NodeStatus& one, const NodeStatus& other) {
   const auto differ = [](const std::string& first, const std::string& second) {
     return !first.empty() && !second.empty() && first != second;
   };
-  if (differ(one.cluster_id, other.cluster_id)) return true;
+  if (differ(one.shard_id, other.shard_id)) return true;
   // Nodes started with --node_name all show the same node id while they wait to join.
   if (one.member_state == "waiting" || other.member_state == "waiting") return false;
-  // Two processes with one node id are separate clusters that were given the same --cluster_id.
+  // Two processes with one node id are separate clusters that were given the same --shard_id.
   return one.id == other.id && differ(one.run_id, other.run_id);
 }
 
@@ -104,7 +104,7 @@ std::map<uint32_t, ListedShard> listed_shards(const InfoText& info) {
     const std::string_view line = info.text(fmt::format("raft_shard{}", number));
     auto nodes = parse_addresses(info_list(line, "nodes"));
     if (!nodes) continue;
-    shards[number] = {.cluster_id = std::string(info_part(line, "cluster_id")),
+    shards[number] = {.shard_id = std::string(info_part(line, "shard_id")),
                       .slots = SlotSet::parse(info_list(line, "slots")).value_or(SlotSet()),
                       .nodes = *std::move(nodes)};
   }
@@ -138,7 +138,7 @@ void read_info(NodeStatus& node) {
   node.last_index = number("raft_last_index");
   node.snapshot_index = number("raft_snapshot_index");
   node.keys = key_count(info);
-  node.cluster_id = info.text("raft_cluster_id");
+  node.shard_id = info.text("raft_shard_id");
   node.run_id = info.text("run_id");
   node.time_ms = number("server_time_usec") / 1000;
   node.member_state = info.text("raft_membership");
@@ -206,12 +206,14 @@ std::optional<Finding> ClusterStatus::mixed() const {
       if (!one.up() || !other.up() || !in_different_clusters(one, other)) continue;
       return Finding{
           "error", Rule::kOtherCluster, 0,
-          fmt::format("{} and {} belong to different clusters, and share no data.",
+          fmt::format("{} and {} belong to different clusters or shards, and share no data.",
                       one.address.to_string(), other.address.to_string()),
-          "Check --nodes. If it is right, the nodes have founded separate clusters, which no "
-          "--cluster can merge. Keep one. Stop the nodes of the others, start them with --join and "
-          "empty data directories, and run raftkv-cli members add. To keep their keys, use "
-          "raftkv-cli export before that, and import afterwards."};
+          "Check --nodes. If a new node was started with --join and the wrong --shard_id, empty "
+          "its data directory and restart it with the correct shard ID. Otherwise, the nodes have "
+          "bootstrapped separate clusters, which cannot be merged by changing --cluster. Choose "
+          "one cluster to keep. Stop the other nodes, restart them with --join and empty data "
+          "directories, and run 'raftkv-cli members add'. To preserve their keys, run 'raftkv-cli "
+          "export' beforehand and 'raftkv-cli import' afterwards."};
     }
   }
   return std::nullopt;
@@ -251,7 +253,7 @@ std::optional<uint64_t> ClusterStatus::lag_of(const NodeStatus& node) const {
   return lead->last_index - std::min(lead->last_index, node.last_index);
 }
 
-void ClusterProbe::ask_node(NodeStatus& node, ProbedNode& contact, Deadline deadline) const {
+void ShardProbe::ask_node(NodeStatus& node, ProbedNode& contact, Deadline deadline) const {
   if (!contact.connection || !contact.connection->usable()) {
     contact.connection = connect_to_node(node, deadline);
     if (!contact.connection) return;
@@ -269,7 +271,7 @@ void ClusterProbe::ask_node(NodeStatus& node, ProbedNode& contact, Deadline dead
   if (!node.events.empty()) contact.seen_us = node.events.back().time_us;
 }
 
-void ClusterProbe::ask_nodes(std::vector<NodeStatus>& nodes, size_t first, Deadline deadline) {
+void ShardProbe::ask_nodes(std::vector<NodeStatus>& nodes, size_t first, Deadline deadline) {
   std::vector<std::jthread> threads;
   for (size_t i = first; i < nodes.size(); ++i) {
     // The reference stays valid: a std::map does not move its elements.
@@ -281,7 +283,7 @@ void ClusterProbe::ask_nodes(std::vector<NodeStatus>& nodes, size_t first, Deadl
 
 // Each node knows the members. So one answer is enough to find the other nodes, and to find the ids
 // of the nodes that do not answer.
-void ClusterProbe::find_members(ClusterStatus& status) {
+void ShardProbe::find_members(ClusterStatus& status) {
   const MembersView* view = status.membership();
   if (view == nullptr) return;
   for (NodeStatus& node : status.nodes) {
@@ -301,7 +303,7 @@ void ClusterProbe::find_members(ClusterStatus& status) {
 
 // Removes the events that were in an earlier answer. A node sends all its events again on each new
 // connection, and to each of its addresses.
-void ClusterProbe::forget_known_events(ClusterStatus& status) {
+void ShardProbe::forget_known_events(ClusterStatus& status) {
   for (NodeStatus& node : status.nodes) {
     if (node.events.empty()) continue;
     const std::string_view run = node.run_id;
@@ -311,7 +313,7 @@ void ClusterProbe::forget_known_events(ClusterStatus& status) {
   }
 }
 
-ClusterStatus ClusterProbe::ask(std::chrono::milliseconds timeout) {
+ClusterStatus ShardProbe::ask(std::chrono::milliseconds timeout) {
   ClusterStatus status;
   for (const Address& address : nodes_) status.nodes.emplace_back(address);
   ask_nodes(status.nodes, 0, Clock::now() + timeout);
@@ -334,7 +336,7 @@ NodeStatus query_one(const Address& address, std::chrono::milliseconds timeout) 
 }
 
 ClusterStatus query_status(const std::vector<Address>& nodes, std::chrono::milliseconds timeout) {
-  return ClusterProbe(nodes).ask(timeout);
+  return ShardProbe(nodes).ask(timeout);
 }
 
 }  // namespace raftkv::client

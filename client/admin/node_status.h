@@ -23,7 +23,7 @@ namespace raftkv::client {
 
 // A shard as one node knows it.
 struct ListedShard {
-  std::string cluster_id;
+  std::string shard_id;
   SlotSet slots;
   std::vector<Address> nodes;
 };
@@ -49,7 +49,7 @@ struct NodeStatus {
   uint64_t last_index = 0;
   uint64_t snapshot_index = 0;
   uint64_t keys = 0;
-  std::string cluster_id;
+  std::string shard_id;
   std::string run_id;                      // changes at each start
   std::string member_state;                // voter, learner, leaving, removed, waiting
   uint64_t voters = 0;                     // 0: unknown
@@ -58,7 +58,7 @@ struct NodeStatus {
 
   struct Shard {
     uint32_t number = 0;      // 1 without shards; 0: the node has not answered INFO
-    bool configured = false;  // false for an ordinary cluster
+    bool configured = false;  // false for an unsharded cluster
     std::optional<ShardPhase> phase;
     uint64_t gained_time_ms = 0;  // when it last gained a slot that it still owns
     std::map<uint32_t, ListedShard> all;
@@ -86,7 +86,7 @@ struct NodeStatus {
   InfoText info;                          // all its fields, to show them
   std::optional<MembersView> membership;  // as the node knows it
   std::vector<Finding> findings;          // as the node sees the cluster
-  std::vector<Event> events;              // new ones; only with ClusterProbe::Events::kFollow
+  std::vector<Event> events;              // new ones; only with ShardProbe::Events::kFollow
 
   bool up() const { return error.empty(); }
   // 0 if there is no limit, or no backup at `location`.
@@ -115,13 +115,13 @@ struct ClusterStatus {
   std::optional<uint64_t> lag_of(const NodeStatus& node) const;
 };
 
-// Asks a cluster repeatedly, over connections that stay open. `nodes` must not name an address
+// Asks one shard repeatedly, over connections that stay open. `nodes` must not name an address
 // twice.
-class ClusterProbe {
+class ShardProbe {
  public:
   enum class Events : uint8_t { kNone, kFollow };
 
-  explicit ClusterProbe(std::vector<Address> nodes, Events events = Events::kNone)
+  explicit ShardProbe(std::vector<Address> nodes, Events events = Events::kNone)
       : nodes_(std::move(nodes)), events_(events) {}
 
   void set_nodes(std::vector<Address> nodes) { nodes_ = std::move(nodes); }

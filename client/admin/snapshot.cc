@@ -70,15 +70,15 @@ Result<Address> find_node(const SnapshotPlan& plan, Deadline until) {
       for (const NodeStatus& node : status.nodes) {
         const std::string_view advice = password_advice(node.error);
         if (advice.empty()) continue;
-        return Failure(fmt::format("{}: {}; {}", node.address.to_string(), node.error, advice));
+        return Failure(node.address.to_string() + ": " + with_advice(node.error, advice));
       }
-      return Failure(fmt::format("no node answers ({}: {}); check --nodes, and that the nodes run",
-                                 status.nodes.front().address.to_string(),
-                                 status.nodes.front().error));
+      return Failure(fmt::format(
+          "no node is reachable ({}: {}); check --nodes and make sure the nodes are running",
+          status.nodes.front().address.to_string(), status.nodes.front().error));
     }
     if (Clock::now() >= until) {
-      return Failure(id ? fmt::format("node {} does not answer, or is not a member", *id)
-                        : std::string("no leader is known; --node names a node to ask instead"));
+      return Failure(id ? fmt::format("node {} is unreachable or is not a member", *id)
+                        : std::string("no leader found; use --node to select a specific node"));
     }
     std::this_thread::sleep_for(kLeaderPause);
   }
@@ -94,7 +94,7 @@ class SnapshotRequest {
   Result<std::optional<SnapshotInfo>> run() {
     auto connected =
         Connection::connect(node_, std::min(plan_.deadline, Clock::now() + 3 * kNodeTimeout));
-    if (!connected) return failed("can't be reached", connected.error().text);
+    if (!connected) return failed("could not connect", connected.error().text);
     connection_.emplace(*std::move(connected));
     // A read comes first: when it is answered, the node has applied all writes that were
     // acknowledged before. If the user has named the node, it saves what it has even if the read
@@ -119,7 +119,7 @@ class SnapshotRequest {
     if (raft.number("raft_leader_id").value_or(0) == 0) confirmed = false;
     if (auto saved = save(); !saved) return Failure(saved.error());
     auto info = newest(confirmed ? 0 : raft.number("raft_last_index").value_or(0));
-    if (info) (*info)->cluster_id = raft.text("raft_cluster_id");
+    if (info) (*info)->shard_id = raft.text("raft_shard_id");
     return info;
   }
 
@@ -157,7 +157,7 @@ class SnapshotRequest {
       if (name == "time_ms") info.time_ms = value;
       if (name == "bytes") info.bytes = value;
     }
-    if (info.index == 0) return failed("RAFT.SNAPSHOT INFO", "it names no snapshot");
+    if (info.index == 0) return failed("RAFT.SNAPSHOT INFO", "the node reported no snapshot");
     return info;
   }
 
@@ -178,7 +178,8 @@ Result<TakenSnapshot> take_snapshot(const SnapshotPlan& plan, const SaveProgress
     if (!taken) return Failure(taken.error());
     if (*taken) return TakenSnapshot{*node, **taken};
     if (Clock::now() >= find_until) {
-      return Failure("no leader is known for certain; --node names a node to ask instead");
+      return Failure(
+          "could not confirm which node is the leader; use --node to select a specific node");
     }
     std::this_thread::sleep_for(kLeaderPause);
   }

@@ -22,7 +22,7 @@ struct SnapshotInfo {
   // The last index in the log of a node that has not reached a leader, and so can't tell which of
   // its entries are committed. 0: a leader has confirmed that the snapshot is up to date.
   uint64_t unconfirmed_log_end = 0;
-  std::string cluster_id{};
+  std::string shard_id{};
 };
 
 // Called with the number of keys written so far, and the number of all keys.

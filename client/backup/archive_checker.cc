@@ -12,13 +12,13 @@ using namespace std::chrono_literals;
 
 ArchiveChecker::ArchiveChecker(const BackupPlan& plan, BackupPorts& ports,
                                BackupPorts::Files archive, BackupPorts::Files spool,
-                               std::string cluster_id)
+                               std::string shard_id)
     : plan_(plan),
       ports_(ports),
       archive_(std::move(archive)),
       spool_(std::move(spool)),
-      cluster_id_(std::move(cluster_id)),
-      keeper_(archive_, cluster_id_,
+      shard_id_(std::move(shard_id)),
+      keeper_(archive_, shard_id_,
               {.now = [&ports] { return ports.now(); },
                .read_again_after = plan.reread_every,
                .time_for_older_files = plan.follow ? 1s : 10s}) {}
@@ -35,9 +35,10 @@ CheckOutcome ArchiveChecker::check(CheckInput input) {
     outcome.window = keeper_.find_window();
   } else if (outcome.problem.empty()) {
     const storage::Chain& chain = *outcome.chain;
-    outcome.problem = chain.base.index == 0
-                          ? "the archive has no intact snapshot"
-                          : fmt::format("the archive lacks entry {}", chain.end.index + 1);
+    outcome.problem =
+        chain.base.index == 0
+            ? "the archive has no intact snapshot"
+            : fmt::format("log entry {} is missing from the archive", chain.end.index + 1);
   }
   outcome.damage = keeper_.take_damage();
   if (const auto sent = report(outcome); !sent) outcome.report_error = sent.error().text;
@@ -75,7 +76,7 @@ Result<storage::Chain> ArchiveChecker::read_chain(CheckInput& input) {
 void ArchiveChecker::remove_old_files(CheckOutcome& outcome) {
   const storage::LogPosition base = outcome.chain->base;
   if (!plan_.keep || pruned_for_ == base.index) return;
-  if (const auto may = ports_.check_other_shards(plan_, cluster_id_); !may) {
+  if (const auto may = ports_.check_other_shards(plan_, shard_id_); !may) {
     outcome.removal_obstacle = may.error().text;
     return;
   }
@@ -92,7 +93,7 @@ Result<> ArchiveChecker::report(CheckOutcome& outcome) {
   const auto leader = RAFTKV_TRY(find_leader(ports_, plan_.follow ? 0ms : plan_.retry_timeout));
   outcome.leader = leader;
   if (archive_name(leader) != archive_->location().name())
-    return std::unexpected("the nodes belong to another cluster now");
+    return std::unexpected("the nodes now belong to a different cluster or shard");
   const std::string where = plan_.location.canonical_text();
   // Another command may have changed or removed the record since the start.
   const auto& recorded = leader.backups;

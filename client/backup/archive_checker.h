@@ -49,7 +49,7 @@ class ArchiveChecker {
  public:
   // `spool` is null unless the archive is remote.
   ArchiveChecker(const BackupPlan& plan, BackupPorts& ports, BackupPorts::Files archive,
-                 BackupPorts::Files spool, std::string cluster_id);
+                 BackupPorts::Files spool, std::string shard_id);
 
   CheckOutcome check(CheckInput input);
 
@@ -63,7 +63,7 @@ class ArchiveChecker {
   BackupPorts& ports_;
   const BackupPorts::Files archive_;
   const BackupPorts::Files spool_;
-  const std::string cluster_id_;
+  const std::string shard_id_;
   storage::ArchiveKeeper keeper_;
   Clock::time_point list_at_;
   raft::Index pruned_for_ = 0;  // the base at the last removal of old files

@@ -22,7 +22,7 @@ constexpr auto kPollPause = 100ms;
 constexpr auto kEndingPause = 10ms;
 // How long the other nodes may need for a digest after the leader has computed its own.
 constexpr auto kDigestWaitMax = 60s;
-constexpr char kCantRecord[] = "the cluster can't record the state of the backup: ";
+constexpr char kCantRecord[] = "could not record the backup status in the cluster: ";
 // The backoff after a failed snapshot download. It doubles, because each attempt makes the node
 // write a snapshot.
 constexpr std::chrono::seconds kSnapshotRetryMin = 1s;
@@ -32,7 +32,7 @@ std::unexpected<Error> fatal_source_error(std::string text) {
   return std::unexpected(Error(ErrorCode::kRefused, std::move(text)));
 }
 
-// Distinguishes an entry from one of another cluster at the same index.
+// Distinguishes an entry from one of another Raft group at the same index.
 struct EntryIdentity {
   raft::Index index = 0;
   raft::Term term = 0;
@@ -47,14 +47,14 @@ EntryIdentity identity_of(const raft::Entry& entry) {
   return {entry.index, entry.term, entry.time_us, std::hash<std::string_view>()(payload)};
 }
 
-// Serves one cluster. It keeps reading the log while another thread downloads a snapshot. Otherwise
-// the node might compact the entries after that snapshot before they are read.
+// Serves one Raft group. It keeps reading the log while another thread downloads a snapshot.
+// Otherwise the node might compact the entries after that snapshot before they are read.
 class Archiver {
  public:
   Archiver(const BackupPlan& plan, BackupPorts& ports)
       : plan_(plan), ports_(ports), worked_at_(ports.now()) {}
 
-  // With `follow`, it succeeds when another cluster has taken the place of this one.
+  // With `follow`, it succeeds when another Raft group has taken the place of this one.
   Result<BackupOutcome> run() {
     while (state_ != State::kEnded) ports_.sleep(is_ending() ? step_to_end() : step());
     if (failure_) return std::unexpected<Error>(*failure_);
@@ -107,8 +107,8 @@ class Archiver {
       enter(State::kConnecting);
     }
     if (plan_.follow && !is_ending()) {
-      notify_once(source_problem_, done ? "" : done.error().text + "; trying again",
-                  "going on with " + node_.to_string());
+      notify_once(source_problem_, done ? "" : done.error().text + "; retrying",
+                  "continuing with " + node_.to_string());
     }
     if (destination_ && !is_ending()) poll_destination();
     // RAFT.BACKUP LOG does not block, so new entries are polled for. After an error the pause is a
@@ -171,7 +171,8 @@ class Archiver {
   Result<> connect() {
     const ClusterStatus status = ports_.ask_nodes();
     if (status.leader() != nullptr && !status.mixed() && is_replaced(*status.leader())) {
-      if (!plan_.follow) return fatal_source_error("the nodes belong to another cluster now");
+      if (!plan_.follow)
+        return fatal_source_error("the nodes now belong to a different cluster or shard");
       end_for_new_cluster();
       return {};
     }
@@ -179,9 +180,9 @@ class Archiver {
         RAFTKV_TRY(choose_log_source(ports_, status, next_, std::exchange(source_stalled_, false)));
     node_ = source.address;
     const auto node = std::ranges::find(status.nodes, node_, &NodeStatus::address);
-    if (archive_name(*node) != folder_ || !folder_.ends_with(source.extent.cluster_id)) {
+    if (archive_name(*node) != folder_ || !folder_.ends_with(source.extent.shard_id)) {
       source_stalled_ = true;
-      return source_error(node_, "it is behind, or of another cluster");
+      return source_error(node_, "the node is lagging, or belongs to a different cluster or shard");
     }
     source_.emplace(std::move(source));
     enter(State::kCopying);
@@ -191,8 +192,10 @@ class Archiver {
     // node's log: a new snapshot will cover the earlier entries.
     const raft::Index first = std::max(extent.first, extent.last);
     if (next_ != 0 && plan_.follow) {
-      plan_.notify(fmt::format(
-          "gap: no node has entry {} any more; going on at {} with a new snapshot", next_, first));
+      plan_.notify(
+          fmt::format("the archive will have a gap, because log entry {} is no longer available on "
+                      "any node; continuing at index {} with a new snapshot",
+                      next_, first));
     }
     next_ = first;
     wants_snapshot_ = true;
@@ -206,8 +209,8 @@ class Archiver {
     const std::chrono::seconds max_age = leader ? max_age_to_record(plan_, *leader) : plan_.max_age;
     if (max_age > plan_.max_age) {
       plan_.notify(
-          fmt::format("the cluster warns only if this backup is older than {} s, as set earlier; "
-                      "--max_age changes that",
+          fmt::format("keeping the existing maximum backup age of {} s. The cluster warns only if "
+                      "this backup is older than that; use --max_age to change the limit",
                       max_age.count()));
     }
     const auto announced =
@@ -221,23 +224,23 @@ class Archiver {
       const auto archive = ports_.open_files(plan_.location / folder_);
       const auto spool = plan_.location.is_remote() ? ports_.open_spool() : BackupPorts::Files();
       if (!archive || !spool) return fatal_source_error((archive ? spool : archive).error().text);
-      destination_.emplace(plan_, ports_, *archive, *spool, node.cluster_id);
+      destination_.emplace(plan_, ports_, *archive, *spool, node.shard_id);
       enter(State::kOpening);
       if (plan_.follow) plan_.notify("writing to " + destination_->location().text());
       return {};
     }
-    return std::unexpected(announced ? Error{"no node answers"} : announced.error());
+    return std::unexpected(announced ? Error{"no node is reachable"} : announced.error());
   }
 
   bool is_replaced(const NodeStatus& leader) const {
     // A leader that has just started may not have applied its log yet.
     const bool unsure = archive_name(leader).empty() && leader.applied_index < leader.last_index &&
-                        folder_.ends_with(leader.cluster_id);
+                        folder_.ends_with(leader.shard_id);
     return !unsure && archive_name(leader) != folder_;
   }
 
   void end_for_new_cluster() {
-    plan_.notify("the nodes belong to a new cluster, which gets its own archive");
+    plan_.notify("the nodes now belong to a new cluster or shard; starting a new archive");
     enter(State::kStopping);
   }
 
@@ -276,8 +279,8 @@ class Archiver {
     if (identity_of(*entry) == last_) return {};
     destination_->disown();
     return fatal_source_error(
-        fmt::format("{} has another entry {} than the archive. If all nodes were set back to an "
-                    "earlier state, name a new location",
+        fmt::format("{} and the archive differ at log entry {}. If all nodes were reverted to an "
+                    "earlier state, specify a new backup location",
                     node_.to_string(), last_.index));
   }
 
@@ -359,9 +362,9 @@ class Archiver {
     snapshot_at_ = snapshot_ended_at_ + pause;
     if (!stored) {
       wants_snapshot_ = true;
-      plan_.notify(fmt::format("the snapshot has failed: {}; trying again in {} s",
-                               stored.error().text, pause.count()));
-      destination_->set_problem("the snapshot has failed: " + stored.error().text);
+      plan_.notify(fmt::format("the snapshot failed: {}; retrying in {} s", stored.error().text,
+                               pause.count()));
+      destination_->set_problem("the snapshot failed: " + stored.error().text);
       return {};
     }
     destination_->set_problem("");
@@ -370,8 +373,8 @@ class Archiver {
     outcome_.snapshot_index = base_.index;
     outcome_.keys = stored->keys;
     if (plan_.follow) {
-      plan_.notify(
-          fmt::format("snapshot at index {} with {}", base_.index, plural(stored->keys, "key")));
+      plan_.notify(fmt::format("archived a snapshot at index {} with {}", base_.index,
+                               plural(stored->keys, "key")));
     }
     return {};
   }
@@ -388,13 +391,14 @@ class Archiver {
     if (outcome.leader && goal_ < next_) set_goal(outcome.leader->commit_index);
     std::ranges::for_each(outcome.damage, plan_.notify);
     if (outcome.removed_files != 0) {
-      plan_.notify(fmt::format("{} old files removed", outcome.removed_files));
+      plan_.notify(fmt::format("removed {}", plural(outcome.removed_files, "old file")));
     }
     if (outcome.chain && !outcome.chain->broken)
-      notify_once(removal_problem_, outcome.removal_obstacle, "--keep removes old files again");
+      notify_once(removal_problem_, outcome.removal_obstacle,
+                  "deletion of old files (--keep) has resumed");
     notify_once(report_problem_,
                 outcome.report_error.empty() ? "" : kCantRecord + outcome.report_error,
-                "the cluster records the backup again");
+                "the backup status is being recorded in the cluster again");
     // A snapshot that is under way, or has just arrived, changes the chain.
     if (snapshot_.is_running() || outcome.began < snapshot_ended_at_) return;
     if (!wants_snapshot_)
@@ -405,7 +409,7 @@ class Archiver {
     const bool doubted = std::exchange(failed_us_, outcome.failed_us) != outcome.failed_us &&
                          outcome.failed_us > base_.time_us;
     if (doubted) {
-      plan_.notify("a verification has failed; taking a new snapshot");
+      plan_.notify("backup verification failed; taking a new snapshot");
       destination_->distrust();
     }
     wants_snapshot_ |= doubted || outcome.chain->broken;
@@ -432,14 +436,14 @@ class Archiver {
     if (ports_.now() < progressed_at_ + 2 * kNodeTimeout) return {};
     goal_ = 0;
     source_stalled_ = true;
-    return std::unexpected(Error{node_.to_string() + " does not get the newest entries"});
+    return std::unexpected(Error{node_.to_string() + " is not receiving the latest log entries"});
   }
 
   // A single backup ends after a digest, with which a restore can be compared.
   Result<> set_last_goal() {
     const auto leader = find_leader(ports_, plan_.retry_timeout);
     if (!leader) {
-      return fatal_source_error("the snapshot is in the archive, but it may be old: " +
+      return fatal_source_error("the snapshot was archived, but may be out of date: " +
                                 leader.error().text);
     }
     const auto now = ports_.now();
@@ -448,7 +452,9 @@ class Archiver {
     if (!overdue && leader->digests.last_ok_index <= base_.index) {
       return request_digest_after(ports_, *leader, base_.index);
     }
-    if (overdue) plan_.notify("the nodes have not agreed on a digest, so backup verify will fail");
+    if (overdue)
+      plan_.notify(
+          "the nodes have not agreed on a data digest, so 'raftkv-cli backup verify' will fail");
     set_goal(std::max(leader->commit_index, base_.index));
     return {};
   }

@@ -19,7 +19,7 @@ inline constexpr std::chrono::seconds kNightlyMaxAge = std::chrono::hours(26);
 
 struct BackupPlan {
   std::vector<Address> nodes;
-  storage::Location location;  // has a folder for each cluster
+  storage::Location location;  // has a directory for each Raft group
   bool follow = false;
   std::chrono::seconds interval{0};            // between two uploads, checks and reports
   std::chrono::seconds snapshot_every{0};      // only with `follow`

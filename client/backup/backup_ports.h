@@ -21,7 +21,7 @@ namespace raftkv::client {
 
 // A reply to RAFT.BACKUP LOG: the range of indexes that the node can send, and encoded entries.
 struct LogPart {
-  std::string cluster_id;
+  std::string shard_id;
   uint64_t first = 0;
   uint64_t last = 0;
   std::string records;
@@ -56,12 +56,12 @@ class BackupPorts {
   virtual Result<ExportOutcome> export_snapshot(const ExportPlan& plan,
                                                 const ExportProgress& progress) = 0;
   // See check_may_remove_old_files().
-  virtual Result<> check_other_shards(const BackupPlan& plan, const std::string& cluster_id) = 0;
+  virtual Result<> check_other_shards(const BackupPlan& plan, const std::string& shard_id) = 0;
 
   virtual Result<Files> open_files(const storage::Location& location) = 0;
   virtual Result<Files> open_spool() = 0;
   virtual Result<std::unique_ptr<storage::ArchiveOutput>> open_writer(
-      const std::string& directory, const std::string& cluster_id) = 0;
+      const std::string& directory, const std::string& shard_id) = 0;
   // An error means that this machine can't try it, and says nothing about the archive.
   virtual Result<TrialRestore> try_restore(const storage::Location& archive) = 0;
 };

@@ -39,9 +39,8 @@ Result<LogSource> connect_to_log(BackupPorts& ports, const Address& node) {
 std::unexpected<Error> source_error(const Address& node, std::string_view why) {
   const std::string_view advice = password_advice(why);
   const bool refused = !advice.empty() || why.starts_with("ERR unknown command");
-  return make_error(
-      refused ? ErrorCode::kRefused : ErrorCode::kIo,
-      fmt::format("{}: {}{}{}", node.to_string(), why, advice.empty() ? "" : "; ", advice));
+  return make_error(refused ? ErrorCode::kRefused : ErrorCode::kIo,
+                    fmt::format("{}: {}", node.to_string(), with_advice(why, advice)));
 }
 
 Result<LogSource> choose_log_source(BackupPorts& ports, const ClusterStatus& status,
@@ -55,14 +54,15 @@ Result<LogSource> choose_log_source(BackupPorts& ports, const ClusterStatus& sta
     if (!source) {
       error = source.error();
     } else if (source->extent.last == 0) {
-      error = source_error(node->address, "it has no data yet").error();
+      error = source_error(node->address, "the node has no data yet").error();
     } else if (source->extent.last + 1 < wanted && status.leader() == nullptr) {
-      error =
-          source_error(node->address, "it is behind the archive, and no leader is known").error();
+      error = source_error(node->address,
+                           "the node is behind the archive, and there is no known leader")
+                  .error();
     } else if (source->extent.last + 1 < wanted) {
       error.text = fmt::format(
-          "the log of {} ends at index {}, before the archive. If all nodes were set back to an "
-          "earlier state, name a new location",
+          "the log on {} ends at index {}, before the end of the archive. If all nodes were "
+          "reverted to an earlier state, specify a new backup location",
           node->address.to_string(), source->extent.last);
     } else if (wanted == 0 || source->extent.first <= wanted) {
       return source;
@@ -77,7 +77,7 @@ Result<LogSource> choose_log_source(BackupPorts& ports, const ClusterStatus& sta
 std::string archive_name(const NodeStatus& node) {
   const uint64_t first = node.first_backup_time;
   if (first == 0) return "";
-  return storage::archive_folder_name(static_cast<int64_t>(first), node.cluster_id);
+  return storage::archive_folder_name(static_cast<int64_t>(first), node.shard_id);
 }
 
 Result<NodeStatus> find_leader(BackupPorts& ports, std::chrono::milliseconds timeout) {
@@ -88,7 +88,7 @@ Result<NodeStatus> find_leader(BackupPorts& ports, std::chrono::milliseconds tim
     if (const NodeStatus* leader = status.leader()) return *leader;
     const NodeStatus& first = status.nodes.front();
     const Error error = std::ranges::any_of(status.nodes, &NodeStatus::up)
-                            ? Error{"no leader is known"}
+                            ? Error{"no known leader"}
                             : source_error(first.address, first.error).error();
     if (error.code == ErrorCode::kRefused || ports.now() >= deadline) return std::unexpected(error);
     // Polls, because no node announces the end of an election.

@@ -23,7 +23,7 @@ struct LogSource {
 Result<LogSource> choose_log_source(BackupPorts& ports, const ClusterStatus& status,
                                     uint64_t wanted, bool leader_first);
 
-// The folder of the archive of this node's cluster; empty before the cluster's first backup.
+// The directory of the archive of this node's shard; empty before the shard's first backup.
 std::string archive_name(const NodeStatus& node);
 // Asks the nodes until one of them leads, for at most `timeout`.
 Result<NodeStatus> find_leader(BackupPorts& ports, std::chrono::milliseconds timeout = {});

@@ -15,13 +15,13 @@ constexpr uint64_t kSpoolBytesMax = uint64_t{1} << 30;
 }  // namespace
 
 Destination::Destination(const BackupPlan& plan, BackupPorts& ports, BackupPorts::Files archive,
-                         BackupPorts::Files spool, const std::string& cluster_id)
+                         BackupPorts::Files spool, const std::string& shard_id)
     : plan_(plan),
       ports_(ports),
       archive_(std::move(archive)),
       spool_(std::move(spool)),
-      cluster_id_(cluster_id),
-      checker_(plan, ports, archive_, spool_, cluster_id) {
+      shard_id_(shard_id),
+      checker_(plan, ports, archive_, spool_, shard_id) {
   RAFTKV_CHECK(location().is_remote() == (spool_ != nullptr), "only a remote archive has a spool");
 }
 
@@ -33,12 +33,13 @@ Result<raft::Entry> Destination::open() {
   const auto parent = RAFTKV_TRY(ports_.open_files(plan_.location));
   const auto outer = RAFTKV_TRY(parent->list());
   if (storage::is_archive(plan_.location, outer)) {
-    return make_error(ErrorCode::kRefused, plan_.location.text() +
-                                               " is an archive itself: name the folder that "
-                                               "contains it, or a new one");
+    return make_error(
+        ErrorCode::kRefused,
+        plan_.location.text() +
+            " is itself an archive; specify its parent directory, or a new directory");
   }
   const BackupPorts::Files& local = spool_ ? spool_ : archive_;
-  writer_ = RAFTKV_TRY(ports_.open_writer(local->directory(), cluster_id_));
+  writer_ = RAFTKV_TRY(ports_.open_writer(local->directory(), shard_id_));
   auto last = RAFTKV_TRY(last_entry(local));
   if (last.index == 0 && spool_) {
     // A check may be using the copies of archive_.
@@ -61,7 +62,7 @@ storage::ArchiveOutput& Destination::writer() {
 
 Result<raft::Entry> Destination::last_entry(const BackupPorts::Files& files) const {
   const auto listing = RAFTKV_TRY(files->list());
-  storage::Archive archive = storage::archive_of(files, cluster_id_, listing);
+  storage::Archive archive = storage::archive_of(files, shard_id_, listing);
   std::ranges::sort(archive.segments, {}, &storage::Segment::last);
   raft::Entry last;
   for (const storage::Segment& segment : std::views::reverse(archive.segments)) {
@@ -147,7 +148,7 @@ Result<> Destination::close_last_segment() {
   if (!spool_) return {};
   // A new writer closes what the failed one has left open.
   writer_.reset();
-  return without_value(ports_.open_writer(spool_->directory(), cluster_id_));
+  return without_value(ports_.open_writer(spool_->directory(), shard_id_));
 }
 
 bool Destination::drain() {
@@ -167,7 +168,7 @@ bool Destination::drain() {
   // The spool may have the only copy of a lost cluster's last writes, and ends with this object.
   // So the upload is repeated until the store is back.
   if (has_uploaded && !std::exchange(told_of_wait_, true))
-    plan_.notify("waiting for the store to take the last writes: " + upload_error_);
+    plan_.notify("waiting to upload the last writes to object storage: " + upload_error_);
   if (ports_.now() >= round_at_) {
     round_at_ = ports_.now() + plan_.interval;
     start_upload();
@@ -197,7 +198,7 @@ Result<> Destination::upload_segments(Uploads& uploads) const {
     if (!segment || segment->open) continue;
     StoredPart part{file.name, file.size};
     const auto intact =
-        storage::read_archived_segment({spool_, cluster_id_}, *segment, [&part](const auto& entry) {
+        storage::read_archived_segment({spool_, shard_id_}, *segment, [&part](const auto& entry) {
           part.end = {entry.index, entry.time_us};
           return true;
         });

@@ -19,7 +19,7 @@ class Destination {
  public:
   // `spool` is null unless the archive is remote.
   Destination(const BackupPlan& plan, BackupPorts& ports, BackupPorts::Files archive,
-              BackupPorts::Files spool, const std::string& cluster_id);
+              BackupPorts::Files spool, const std::string& shard_id);
 
   const storage::Location& location() const { return archive_->location(); }
   // False for a directory that this archiver has never opened: it may be that of another one.
@@ -74,7 +74,7 @@ class Destination {
   BackupPorts& ports_;
   const BackupPorts::Files archive_;
   const BackupPorts::Files spool_;
-  const std::string cluster_id_;
+  const std::string shard_id_;
   State state_ = State::kNeverOpened;
   std::unique_ptr<storage::ArchiveOutput> writer_;  // outlasts close(), for store_snapshot()
   std::atomic<bool> spool_has_new_snapshot_ = false;

@@ -11,7 +11,7 @@ namespace raftkv::client {
 
 // The old files of an archive may have the only copy of slots that have moved to another shard. So
 // this fails unless each other shard is known to have a backup from after it got its slots.
-Result<> check_may_remove_old_files(const BackupPlan& plan, const std::string& cluster_id);
+Result<> check_may_remove_old_files(const BackupPlan& plan, const std::string& shard_id);
 
 struct RemovalPreview {
   uint64_t files = 0;

@@ -8,7 +8,7 @@
 #include <thread>
 #include <utility>
 
-#include "client/admin/deployment.h"
+#include "client/admin/cluster_probe.h"
 #include "client/backup/system_ports.h"
 
 namespace raftkv::client {
@@ -57,7 +57,7 @@ class ShardArchiver {
   std::shared_future<Result<BackupOutcome>> outcome_;  // last: it uses the rest
 };
 
-std::vector<ProbedShard> ask_listed_shards(DeploymentProbe& probe) {
+std::vector<ProbedShard> ask_listed_shards(ClusterProbe& probe) {
   std::vector<ProbedShard> shards = probe.ask(kNodeTimeout);
   if (shards.size() > 1) std::erase_if(shards, [](const ProbedShard& one) { return !one.listed; });
   return shards;
@@ -68,7 +68,7 @@ uint64_t gained_time_ms(const ProbedShard& shard) {
   return leader == nullptr ? 0 : leader->shard.gained_time_ms;
 }
 
-// The archive of a cluster that only has a shard's addresses would look like the newest backup.
+// The archive of a group that only has a shard's addresses would look like the newest backup.
 bool may_archive(const ProbedShard& shard, const std::vector<ProbedShard>& all) {
   return all.size() == 1 || check_stands_for_shard(shard).has_value();
 }
@@ -79,7 +79,8 @@ void retire_archivers(std::map<uint32_t, ShardArchiver>& archivers,
   for (auto& [number, archiver] : archivers) {
     const auto shard = std::ranges::find(shards, number, &ProbedShard::number);
     if (archiver.is_stopped()) continue;
-    if (shard == shards.end() && number != 0) archiver.notify("it was removed; its archive stays");
+    if (shard == shards.end() && number != 0)
+      archiver.notify("the shard was removed; its archive is kept");
     if (shard == shards.end() || !archiver.is_for(*shard, shards.size() > 1) ||
         !may_archive(*shard, shards))
       archiver.stop();
@@ -89,8 +90,8 @@ void retire_archivers(std::map<uint32_t, ShardArchiver>& archivers,
   });
 }
 
-// If no node answers, the archiver of a single cluster goes on as it is, and says so itself. It
-// also does if the first answer is that of a single cluster.
+// If no node answers, the archiver of a single shard goes on as it is, and says so itself. It
+// also does if the first answer is that of a single shard.
 void keep_single_archiver(std::map<uint32_t, ShardArchiver>& archivers,
                           std::vector<ProbedShard>& shards) {
   if (shards.size() == 1 && archivers.size() == 1 &&
@@ -104,18 +105,19 @@ void keep_single_archiver(std::map<uint32_t, ShardArchiver>& archivers,
 Result<> check_stands_for_shard(const ProbedShard& shard) {
   if (shard.slots.empty() || !shard.has_not_joined()) return {};
   return std::unexpected(
-      fmt::format("the cluster at the addresses of shard {} has not joined the others, so the "
-                  "backup does not cover all slots. See raftkv-cli doctor, and repeat the backup",
+      fmt::format("the nodes listed for shard {} have not joined the cluster, so the backup does "
+                  "not cover all slots. Run 'raftkv-cli doctor', then rerun the backup",
                   shard.number));
 }
 
 Result<ShardBackups> back_up_shards(const BackupPlan& plan, int64_t only) {
   constexpr int kRoundsMax = 10;
-  DeploymentProbe probe(plan.nodes, only);
+  ClusterProbe probe(plan.nodes, only);
   std::vector<ProbedShard> shards = ask_listed_shards(probe);
   if (shards.empty()) return std::unexpected(no_such_shard(only));
   if (only != 0 && shards.front().number == 0)
-    return std::unexpected("no node answers; check --nodes, and that the nodes run");
+    return std::unexpected(
+        "no node is reachable; check that --nodes is correct and that the nodes are running");
   ShardBackups backups;
   std::map<uint32_t, SlotSet> archived;  // the slots that each shard has had all through its backup
   std::map<uint32_t, uint64_t> gained;   // gained_time_ms() before its backup
@@ -151,12 +153,12 @@ Result<ShardBackups> back_up_shards(const BackupPlan& plan, int64_t only) {
     if (missing.empty()) return backups;
   }
   return std::unexpected(
-      "slots keep moving, or a handoff does not end, so the archives may lack some. See raftkv-cli "
-      "shards, and repeat the backup, or give --follow");
+      "a slot move is still in progress or is stuck, so some slots may be missing from the "
+      "archives. Check the move with 'raftkv-cli shards', then rerun the backup or use --follow");
 }
 
 std::string follow_shards(const BackupPlan& plan, int64_t only) {
-  DeploymentProbe probe(plan.nodes, only);
+  ClusterProbe probe(plan.nodes, only);
   std::map<uint32_t, ShardArchiver> archivers;
   for (bool told = false;;) {
     const Deadline next =
@@ -164,7 +166,7 @@ std::string follow_shards(const BackupPlan& plan, int64_t only) {
     std::vector<ProbedShard> shards = ask_listed_shards(probe);
     if (shards.empty()) return no_such_shard(only);
     if (only != 0 && shards.front().number == 0 && archivers.empty()) {
-      if (!std::exchange(told, true)) plan.notify("no node answers; trying again");
+      if (!std::exchange(told, true)) plan.notify("no node is reachable; retrying");
       std::this_thread::sleep_until(next);
       continue;
     }
@@ -177,7 +179,7 @@ std::string follow_shards(const BackupPlan& plan, int64_t only) {
       return archivers.begin()->second.outcome().error().text;
     std::erase_if(archivers, [&](const auto& one) {
       if (!has_failed(one)) return false;
-      one.second.notify(one.second.outcome().error().text + "; trying again");
+      one.second.notify(one.second.outcome().error().text + "; retrying");
       return true;
     });
     for (const ProbedShard& shard : shards) {

@@ -1,4 +1,4 @@
-// Runs an archiver for each shard. All write to one location, where each cluster has its folder.
+// Runs an archiver for each shard. All write to one location, where each shard has a directory.
 #pragma once
 
 #include <cstdint>
@@ -6,7 +6,7 @@
 #include <string>
 
 #include "base/error.h"
-#include "client/admin/deployment.h"
+#include "client/admin/cluster_probe.h"
 #include "client/backup/archiver.h"
 
 namespace raftkv::client {
@@ -22,7 +22,7 @@ Result<ShardBackups> back_up_shards(const BackupPlan& plan, int64_t only);
 // archiver fails is tried again while the others go on. Returns the error when all have failed.
 std::string follow_shards(const BackupPlan& plan, int64_t only);
 
-// Fails if a restore of all shards would not use the archive of the cluster at the shard's
+// Fails if a restore of all shards would not use the archive of the group at the shard's
 // addresses.
 Result<> check_stands_for_shard(const ProbedShard& shard);
 

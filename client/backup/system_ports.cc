@@ -28,8 +28,8 @@ Result<LogPart> read_log(const Address& node, Connection& connection, uint64_t i
   if (!reply) return source_error(node, reply.error().text);
   if (reply->is_error()) return source_error(node, reply->text);
   std::vector<Reply>& parts = reply->elements;
-  if (parts.size() != 4) return source_error(node, "its reply has an unknown form");
-  return LogPart{.cluster_id = std::move(parts[0].text),
+  if (parts.size() != 4) return source_error(node, "unexpected reply to RAFT.BACKUP LOG");
+  return LogPart{.shard_id = std::move(parts[0].text),
                  .first = static_cast<uint64_t>(parts[1].integer),
                  .last = static_cast<uint64_t>(parts[2].integer),
                  .records = std::move(parts[3].text)};
@@ -72,8 +72,8 @@ class SystemPorts final : public BackupPorts {
                                         const ExportProgress& progress) override {
     return run_export(plan, progress);
   }
-  Result<> check_other_shards(const BackupPlan& plan, const std::string& cluster_id) override {
-    return check_may_remove_old_files(plan, cluster_id);
+  Result<> check_other_shards(const BackupPlan& plan, const std::string& shard_id) override {
+    return check_may_remove_old_files(plan, shard_id);
   }
 
   Result<Files> open_files(const storage::Location& location) override {
@@ -81,15 +81,15 @@ class SystemPorts final : public BackupPorts {
   }
   Result<Files> open_spool() override { return storage::ArchiveFiles::open_temporary(); }
   Result<std::unique_ptr<storage::ArchiveOutput>> open_writer(
-      const std::string& directory, const std::string& cluster_id) override {
-    auto writer = RAFTKV_TRY(storage::ArchiveWriter::open(directory, cluster_id));
+      const std::string& directory, const std::string& shard_id) override {
+    auto writer = RAFTKV_TRY(storage::ArchiveWriter::open(directory, shard_id));
     return std::make_unique<storage::ArchiveWriter>(std::move(writer));
   }
   Result<TrialRestore> try_restore(const storage::Location& archive) override;
 
  private:
   std::mutex mutex_;  // guards probe_
-  ClusterProbe probe_;
+  ShardProbe probe_;
 };
 
 Result<TrialRestore> SystemPorts::try_restore(const storage::Location& archive) {
@@ -102,9 +102,9 @@ Result<TrialRestore> SystemPorts::try_restore(const storage::Location& archive) 
   if (ran.exit_code == storage::ProgramResult::kNotStarted) return std::unexpected(kNeedsServer);
   auto report = nlohmann::json::parse(ran.output, nullptr, false);
   if (!report.is_object()) {
-    return TrialRestore{.error = fmt::format(
-                            "the restore has ended with code {}; it needs as much memory as a node",
-                            ran.exit_code)};
+    return TrialRestore{.error = fmt::format("the trial restore exited with code {}; note that a "
+                                             "restore needs as much memory as a running node",
+                                             ran.exit_code)};
   }
   if (report.value("inconclusive", false)) return std::unexpected(report.value("error", ""));
   report.erase("file");

@@ -11,7 +11,7 @@ namespace raftkv::client {
 
 // A restore needs the state machine, so raftkv-server does it (server/restore/commands.h).
 inline constexpr char kNeedsServer[] =
-    "this command needs raftkv-server, beside raftkv-cli or in PATH";
+    "this command requires raftkv-server in the same directory as raftkv-cli, or in PATH";
 // Prefers the binary next to this one, which is of the same release.
 std::string server_program();
 

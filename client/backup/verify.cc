@@ -51,15 +51,21 @@ class Verifier {
   Result<State> locate() {
     leader_ = find_leader(ports_, plan_.timeout);
     if (!leader_)
-      return std::unexpected(leader_.error().text + ". raftkv-cli restore needs no cluster");
+      return std::unexpected(
+          leader_.error().text +
+          ". To test the archive without a running cluster, use 'raftkv-cli restore'");
     folder_ = archive_name(*leader_);
-    if (folder_.empty()) return std::unexpected("this cluster has never had a backup");
+    if (folder_.empty()) {
+      return std::unexpected(fmt::format("this {} has never been backed up",
+                                         leader_->shard.configured ? "shard" : "cluster"));
+    }
     if (location_.name() == folder_) location_ = location_.parent();
     const std::string where = location_.canonical_text();
     is_known_ = leader_->backups.contains(where);
     if (!is_known_) {
-      plan_.notify(
-          fmt::format("the cluster knows no backup at {}, so it records no result", where));
+      plan_.notify(fmt::format(
+          "the cluster has no record of a backup at {}, so the result will not be recorded",
+          where));
     }
     // No archiver writes to a location that the cluster does not know.
     deadline_ = ports_.now() + (is_known_ ? plan_.digest_wait : std::chrono::seconds(0));
@@ -80,14 +86,15 @@ class Verifier {
                                trial_.gained_time_ms < leader_->shard.gained_time_ms;
     if (!lacks_digest && !lacks_handoff) return State::kComparing;
     if (ports_.now() + pause_ > deadline_) {
-      problem_ = lacks_digest ? "the archive has no digest after its newest snapshot; does "
-                                "raftkv-cli backup run?"
-                              : "the archive ends before the shard got some of its slots; take a "
-                                "backup of all shards";
+      problem_ =
+          lacks_digest
+              ? "the archive cannot be verified, because no data digest has been archived since "
+                "the latest snapshot. Check that 'raftkv-cli backup' is running"
+              : "the shard has received slots since it was last backed up; back up all shards";
       return State::kComparing;
     }
-    plan_.notify(lacks_digest ? "waiting for a digest after the newest snapshot"
-                              : "waiting for the archive to get the shard's newest slots");
+    plan_.notify(lacks_digest ? "waiting for the next data digest to be archived"
+                              : "waiting for the shard's newly received slots to be archived");
     // The archiver is another process, so its progress is polled for.
     ports_.sleep(std::exchange(pause_, 2 * pause_));
     return State::kRestoring;
@@ -96,16 +103,17 @@ class Verifier {
   Result<State> compare() {
     leader_ = find_leader(ports_, plan_.timeout);
     if (leader_ && archive_name(*leader_) != folder_)
-      return std::unexpected("the cluster was replaced");
+      return std::unexpected("the cluster or shard was replaced during verification");
     const Result<bool> same = problem_.empty() ? has_restored_entry() : true;
     if (!same) {
-      return std::unexpected("the archive restores, but can't be compared with the cluster: " +
-                             same.error().text);
+      return std::unexpected(
+          "the archive was restored, but could not be compared with the cluster: " +
+          same.error().text);
     }
     if (!*same) {
       problem_ =
-          "the archive has another history than the cluster. If all nodes were set back to an "
-          "earlier state, give the backup a new location";
+          "the archive has diverged from the cluster's history. If all nodes were reverted to an "
+          "earlier state, specify a new backup location";
       trial_.log_time_us = 0;
     }
     return is_known_ && leader_ ? State::kRecording : State::kEnded;
@@ -133,8 +141,10 @@ class Verifier {
                            std::to_string(trial_.log_time_us), as_recorded_problem(problem_)});
     if (problem_.empty()) {
       problem_ =
-          reply ? reply->text
-                : "the archive restores, but the cluster can't record that: " + reply.error().text;
+          reply
+              ? reply->text
+              : "the archive was restored, but the result could not be recorded in the cluster: " +
+                    reply.error().text;
     }
     return State::kEnded;
   }

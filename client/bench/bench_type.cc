@@ -38,6 +38,7 @@ void expand_pattern_word(std::string_view word, const BenchOperands& operands, s
 std::span<const BenchType> bench_types() {
   static const BenchType kTypes[] = {
       {"string", "bench:", {"SET", "$key", "$value"}, {"GET", "$key"}},
+      {"counter", "bench:counter:", {"INCR", "$key"}, {"GET", "$key"}},
       {"hash", "bench:hash:", {"HSET", "$key", "$member", "$value"}, {"HGET", "$key", "$member"}},
       {"list",
        "bench:list:",
@@ -67,11 +68,6 @@ std::span<const BenchType> bench_types() {
        {"JSON.GET", "$key", "$path"}},
   };
   return kTypes;
-}
-
-const BenchType& bench_counter() {
-  static const BenchType kCounter = {"string", "bench:counter:", {"INCR", "$key"}, {"GET", "$key"}};
-  return kCounter;
 }
 
 void expand_pattern(const BenchPattern& pattern, const BenchOperands& operands,

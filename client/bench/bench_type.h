@@ -32,8 +32,6 @@ struct BenchOperands {
 
 // Returns the values of --type. The first is the default, "string".
 std::span<const BenchType> bench_types();
-// Returns the workload of --incr: INCR and GET.
-const BenchType& bench_counter();
 
 // Builds a command in `args`, reusing its memory: `pattern` with its '$' words replaced.
 void expand_pattern(const BenchPattern& pattern, const BenchOperands& operands,

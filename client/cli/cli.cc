@@ -1,7 +1,6 @@
 #include "client/cli/cli.h"
 
 #include <fmt/format.h>
-#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <cstdlib>
@@ -25,12 +24,12 @@ struct Section {
 };
 
 const std::vector<Section> kSections = {
-    {"Look at the cluster", {status_commands(), doctor_commands(), events_commands()}},
+    {"Inspect the cluster", {status_commands(), doctor_commands(), events_commands()}},
     {"Read and write keys", {key_commands(), bench_commands()}},
-    {"Change members and releases", {members_commands(), upgrade_commands()}},
-    {"Spread the data over several clusters", {shards_commands(), reshard_commands()}},
-    {"Back up and move data",
-     {snapshot_commands(), import_commands(), backup_commands(), restore_commands(),
+    {"Manage members and upgrades", {members_commands(), upgrade_commands()}},
+    {"Manage shards", {shards_commands(), reshard_commands()}},
+    {"Back up, restore and migrate data",
+     {export_commands(), import_commands(), backup_commands(), restore_commands(),
       migrate_commands()}}};
 
 auto all_commands() {
@@ -40,30 +39,32 @@ auto all_commands() {
 constexpr std::string_view kOverviewEnd = R"(
 Examples:
   raftkv-cli doctor
-      On the machine of a node, whose settings file has the addresses, the password and TLS.
+      When run on a node, reads the addresses, password and TLS options from the settings file.
   raftkv-cli status --watch --nodes 10.0.0.1:7001
-      From anywhere. One node that is up is enough.
+      Works from any machine. One reachable node is enough to discover the others.
   raftkv-cli export --out backup.rdb --nodes rediss://10.0.0.1:7001 --cacert ca.crt --user backup
-      With TLS, as a user whose password is in RAFTKV_PASSWORD.
+      Connects with TLS, and authenticates with the password in RAFTKV_PASSWORD.
 
 Environment:
   RAFTKV_NODES
-      The default of --nodes.
+      The default for --nodes.
   RAFTKV_CONFIG
-      The settings file that is read if no nodes are given; by default /etc/raftkv/raftkv.conf.
+      The settings file to read if no nodes are specified (default: /etc/raftkv/raftkv.conf).
   RAFTKV_USER, RAFTKV_PASSWORD_FILE, RAFTKV_PASSWORD, REDISCLI_AUTH
-      The login.
+      The credentials to authenticate with.
   RAFTKV_CACERT, RAFTKV_CERT, RAFTKV_KEY
-      The files for TLS.
+      The CA certificate, client certificate and private key files for TLS.
 
 )";
 
 constexpr std::string_view kExitCodes =
     "Exit codes:\n"
-    "  0 done, 1 failed (only import, migrate and shards may have done a part) or no such key, 2 "
-    "wrong\n"
-    "  command line, 3 outcome unknown: the write may or may not have happened, 74 done, but the\n"
-    "  output can't be written.\n";
+    "  0: Success.\n"
+    "  1: The command failed, or the key was not found. Only the 'import', 'migrate' and 'shards'\n"
+    "     commands can leave partial changes behind.\n"
+    "  2: Usage error.\n"
+    "  3: The outcome is unknown. The write may or may not have been applied.\n"
+    "  74: The command ran, but its output could not be written.\n";
 
 // Returns the command named by the first one or two `words`; null if there is none.
 const CliCommandSpec* find_command(std::span<const std::string> words) {
@@ -88,24 +89,30 @@ std::string unknown_command(std::span<const std::string> words) {
       possible += fmt::format("{}{}", possible.empty() ? "" : ", ", entry.name);
     }
   }
-  if (words[0] == "set") return "there is no 'set': did you mean put?";
+  if (words[0] == "set") return "unknown command 'set'; did you mean 'put'?";
   if (possible.empty()) {
     std::vector<std::string> names;
     for (const CliCommandSpec& entry : all_commands()) names.emplace_back(entry.name);
-    const std::string closest = closest_word(words[0], names);
-    return fmt::format("unknown command '{}'{}; for Redis commands use redis-cli", words[0],
-                       closest.empty() ? "" : fmt::format(", did you mean {}?", closest));
+    // "del" is a Redis command, not a misspelling of "get".
+    const std::string closest = words[0] == "del" ? "" : closest_word(words[0], names);
+    return fmt::format("unknown command '{}'{}; use redis-cli for Redis commands", words[0],
+                       closest.empty() ? "" : fmt::format(" (did you mean '{}'?)", closest));
   }
-  return fmt::format("'{}' is not a complete command: {}",
-                     fmt::join(words.first(std::min<size_t>(2, words.size())), " "), possible);
+  if (words.size() == 1 || words[1].starts_with('-'))
+    return fmt::format("'{}' requires a subcommand; use one of: {}", words[0], possible);
+  return fmt::format("unknown command '{} {}'; use one of: {}", words[0], words[1], possible);
 }
 
 // packaging/manuals.py reads this text, and that of command_help().
 std::string overview() {
   std::string text =
-      "raftkv-cli: talks to a RaftKV cluster.\n\nUsage:\n"
-      "  raftkv-cli COMMAND [--flag value ...]\n\n"
-      "raftkv-cli help COMMAND shows its flags. For any other Redis command use redis-cli.\n";
+      "raftkv-cli: the administration tool for RaftKV clusters.\n"
+      "\n"
+      "Usage:\n"
+      "  raftkv-cli COMMAND [--flag value ...]\n"
+      "\n"
+      "Run 'raftkv-cli help COMMAND' to list a command's flags. Use redis-cli for Redis "
+      "commands.\n";
   for (const Section& section : kSections) {
     text += fmt::format("\n{}:\n", section.heading);
     for (const CliCommandSpec& entry : std::views::join(section.groups))
@@ -134,8 +141,8 @@ LocalNode default_nodes(const Console& console) {
   LocalNode fallback{.nodes = "127.0.0.1:7001"};
   const auto local = find_local_node();
   if (local) return local->value_or(fallback);
-  console.err(
-      fmt::format("raftkv-cli: {}; so --nodes is {}\n", local.error().text, fallback.nodes));
+  console.err(fmt::format("raftkv-cli: {}; falling back to --nodes {}\n", local.error().text,
+                          fallback.nodes));
   return fallback;
 }
 
@@ -161,12 +168,14 @@ int run_command(const CliCommandSpec& entry, std::span<const std::string> args,
   Flags flags;
   command->declare(flags);
   if (command->takes_shard()) {
-    flags.number("shard", &common.shard, 0, kShardsMax,
-                 "if there are several shards: only the one with this number");
+    flags.number("shard", &common.shard, 1, kShardsMax,
+                 "in a sharded cluster, act only on the shard with this number");
   }
   common.declare(flags);
-  for (const std::string& arg : args) {
-    if (arg == "--help" || arg == "-h") {
+  for (size_t i = 0; i < args.size(); ++i) {
+    // With a value, -h is redis-cli's host option, for which parse() has a hint.
+    const bool has_value = i + 1 < args.size() && !args[i + 1].starts_with('-');
+    if (args[i] == "--help" || (args[i] == "-h" && !has_value)) {
       console.out(command_help(entry, flags));
       return kExitOk;
     }
@@ -211,7 +220,7 @@ int run_cli(std::span<const std::string> args, const Console& console) {
     console.out("raftkv-cli " RAFTKV_VERSION "\n");
     return kExitOk;
   }
-  if (first.empty()) return usage_error(console, "no command is given", "--help");
+  if (first.empty()) return usage_error(console, "no command specified", "--help");
   const bool help = first == "help";
   const std::span<const std::string> words = help ? args.subspan(1) : args;
   const CliCommandSpec* entry = find_command(words);

@@ -23,7 +23,7 @@ namespace {
     std::signal(SIGPIPE, SIG_DFL);
     std::raise(SIGPIPE);
   }
-  const std::string text = fmt::format("raftkv-cli: the output can't be written: {}\n",
+  const std::string text = fmt::format("raftkv-cli: could not write the output: {}\n",
                                        std::generic_category().message(error));
   std::fputs(text.c_str(), stderr);
   std::_Exit(EX_IOERR);

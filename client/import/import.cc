@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "base/plural.h"
 #include "client/import/import_writer.h"
 #include "client/transfer/skipped_data.h"
 #include "storage/archive/shard_files.h"
@@ -24,7 +25,8 @@ using Item = RdbReader::Item;
 template <typename Visit>
 Result<> read_keys(const std::string& file, Visit visit) {
   auto source = storage::RdbFile::open(file);
-  if (!source) return std::unexpected(fmt::format("cannot read {}: {}", file, source.error().text));
+  if (!source)
+    return std::unexpected(fmt::format("could not read {}: {}", file, source.error().text));
   RdbReader reader(*source, {.report_unsupported = true});
   while (true) {
     const auto item = reader.next();
@@ -33,7 +35,7 @@ Result<> read_keys(const std::string& file, Visit visit) {
   }
 }
 
-// Decides what is taken from each of `files`, the indices of those of one deployment.
+// Decides what is taken from each of `files`, the indices of those of one cluster.
 Result<> share_slots(const std::vector<size_t>& files, const std::vector<ShardRecord>& all,
                      ImportCheck& check) {
   std::vector<ShardRecord> records;
@@ -48,7 +50,7 @@ Result<> share_slots(const std::vector<size_t>& files, const std::vector<ShardRe
     file.with_libraries = i == newest;
     if (!(taken & file.slots).empty()) {
       return std::unexpected(
-          fmt::format("{} and an earlier file are both of shard {}; give one file of each shard",
+          fmt::format("{} and an earlier file both belong to shard {}; specify one file per shard",
                       file.path, all[i].number));
     }
     taken = taken | file.slots;
@@ -106,7 +108,7 @@ Result<ImportCheck> check_import(const std::vector<std::string>& paths) {
   ImportCheck check;
   std::vector<storage::ShardFileReader> shards(paths.size());
   std::vector<ShardRecord> records;
-  std::map<std::string, std::vector<size_t>> deployments;
+  std::map<std::string, std::vector<size_t>> clusters;
   for (size_t i = 0; i < paths.size(); ++i) {
     SkippedData skipped;
     bool is_aof_base = false;
@@ -121,12 +123,12 @@ Result<ImportCheck> check_import(const std::vector<std::string>& paths) {
     if (!read) return std::unexpected(read.error());
     const auto record = shards[i].record();
     if (!record) return std::unexpected(fmt::format("{}: {}", paths[i], record.error().text));
-    if (record->number != 0) deployments[record->topology.deployment].push_back(i);
+    if (record->number != 0) clusters[record->topology.cluster_id].push_back(i);
     records.push_back(*record);
     check.files.push_back(
         {.path = paths[i], .is_aof_base = is_aof_base, .unsupported = skipped.text()});
   }
-  for (const auto& [id, files] : deployments) {
+  for (const auto& [id, files] : clusters) {
     RAFTKV_TRY(share_slots(files, records, check));
   }
   for (size_t i = 0; i < paths.size(); ++i) check.keys += shards[i].keys_in(check.files[i].slots);
@@ -142,8 +144,8 @@ ImportOutcome import_files(const std::vector<ImportFile>& files,
   if (plan.dry_run) outcome.may_evict = evicts_keys(shards, plan.client);
   if (!before || plan.dry_run || !outcome.error.empty()) return outcome;
   if (const auto after = evicted_keys(shards, plan.client); after > before) {
-    outcome.error = fmt::format("the cluster has evicted {} keys meanwhile: raise --maxmemory",
-                                *after - *before);
+    outcome.error = fmt::format("the cluster evicted {} during the import; increase --maxmemory",
+                                plural(*after - *before, "key"));
   }
   return outcome;
 }

@@ -9,7 +9,7 @@
 
 #include "base/error.h"
 #include "base/shard/slots.h"
-#include "client/admin/deployment.h"
+#include "client/admin/cluster_probe.h"
 #include "client/cluster_client.h"
 
 namespace raftkv::client {

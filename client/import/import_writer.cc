@@ -6,6 +6,7 @@
 #include <random>
 #include <utility>
 
+#include "base/plural.h"
 #include "client/transfer/key_writer.h"
 #include "client/transfer/same_value.h"
 #include "client/transfer/skipped_data.h"
@@ -111,8 +112,9 @@ ImportWriter::Database* ImportWriter::database(uint32_t number) {
     const Result<Reply> found = ClusterClient(plan_.nodes, options)
                                     .command({"SELECT", std::to_string(number)}, Retry::kRead);
     if (!found && found.error().code == ErrorCode::kErrorReply) {
-      fail(fmt::format("there are keys in database {}: {} (raise --databases of the nodes)", number,
-                       found.error().text),
+      fail(fmt::format(
+               "could not import the keys in database {}: {} (increase --databases on the nodes)",
+               number, found.error().text),
            false);
       return nullptr;
     }
@@ -191,7 +193,7 @@ bool ImportWriter::leave_out_key(std::string_view key, const Error& error) {
   if (error.code != ErrorCode::kErrorReply || !error.text.starts_with("ERR ")) {
     return fail(error.text, error.code == ErrorCode::kOutcomeUnknown);
   }
-  if (refused_keys_++ == 0) first_refusal_ = storage::printable_key(key) + ": " + error.text;
+  if (refused_keys_++ == 0) first_refusal_ = storage::printable_key(key) + " (" + error.text + ")";
   return true;
 }
 
@@ -235,11 +237,11 @@ bool ImportWriter::compare_existing_library(ClusterClient& client, const std::st
 }
 
 bool ImportWriter::leave_out_library(const std::string& code, const std::string& refusal) {
-  std::string what = fmt::format("the library {} is refused: {}",
+  std::string what = fmt::format("library {} was rejected: {}",
                                  storage::printable_key(library_name(code)), refusal);
   // Other errors, such as OOM and NOAUTH, are not about this library.
   if (!refusal.starts_with("ERR ")) return fail(std::move(what), false);
-  if (!plan_.skip_unsupported) return fail(what + " (--skip_unsupported leaves it out)", false);
+  if (!plan_.skip_unsupported) return fail(what + " (use --skip_unsupported to skip it)", false);
   outcome_.libraries_refused.push_back(std::move(what));
   return true;
 }
@@ -340,8 +342,8 @@ bool ImportWriter::send_all() {
 
 ImportOutcome ImportWriter::finish() {
   if (outcome_.error.empty() && send_all() && refused_keys_ != 0) {
-    fail(fmt::format("{} keys were refused and left out. The first is {}", refused_keys_,
-                     first_refusal_),
+    fail(fmt::format("skipped {} that the cluster rejected. First rejected key: {}",
+                     plural(refused_keys_, "key"), first_refusal_),
          false);
   }
   outcome_.elapsed = Clock::now() - started_at_;

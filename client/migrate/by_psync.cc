@@ -31,7 +31,7 @@ Result<MigrationEvent> PsyncTasks::connect() {
       !source.info().text("raftkv_version").empty()) {
     return MigrationEvent{
         MigrationEvent::Kind::kPsyncForbidden,
-        source.error("is a RaftKV, which can't be followed by PSYNC").error().text};
+        source.error("is a RaftKV node, so PSYNC cannot be used for the migration").error().text};
   }
   const auto is_known = [this](const Shard& one) { return progress_.covers_slots_of(one); };
   const bool resumes =
@@ -75,7 +75,7 @@ Result<MigrationEvent> PsyncTasks::interruption_of(const Feed& feed) {
 }
 
 Result<MigrationEvent> PsyncTasks::wait_for_files() {
-  progress_.trouble = "the source sends a new copy";
+  progress_.trouble = "the source is performing a full resync";
   migration_.send();
   for (const Feed& feed : feeds_) {
     for (;;) {
@@ -115,7 +115,7 @@ Result<> PsyncTasks::load(Feed& feed) {
   storage::RdbReader reader(feed.link.rdb(), {.report_unsupported = true});
   for (;;) {
     const auto item = reader.next();
-    if (!item) return std::unexpected("the data of the source: " + item.error().text);
+    if (!item) return std::unexpected("could not read the source's RDB file: " + item.error().text);
     if (*item == storage::RdbReader::Item::kEnd) return {};
     const bool is_key = *item == storage::RdbReader::Item::kKey ||
                         *item == storage::RdbReader::Item::kUnsupportedKey;
@@ -123,11 +123,12 @@ Result<> PsyncTasks::load(Feed& feed) {
       continue;
     if (*item == storage::RdbReader::Item::kUnsupportedKey) {
       const DatabaseKey key{std::string(reader.key()), reader.database()};
-      RAFTKV_TRY(migration_.skip_key(key, reader.value()));
+      const std::string why = fmt::format("RaftKV cannot store keys {}", reader.value());
+      RAFTKV_TRY(migration_.skip_key(key, why));
     }
     if (*item == storage::RdbReader::Item::kModuleData) {
       migration_.reporter().warn(
-          fmt::format("left out: data of the module {} that belongs to no key", reader.name()));
+          fmt::format("skipped the auxiliary (non-key) data of module {}", reader.name()));
     }
     if (*item != storage::RdbReader::Item::kKey) continue;
     ++progress_.keys_copied;
@@ -149,7 +150,7 @@ Result<MigrationEvent> PsyncTasks::follow() {
       RAFTKV_TRY(read_some(feed));
       // The link goes on with a demoted primary, but only its successor knows the slots and epoch.
       if (feed.shard.in_cluster && feed.link.position().id != feed.id)
-        return migration_.interrupt("a primary of the source has failed over");
+        return migration_.interrupt("a failover occurred on the source");
       if (const std::string& cause = feed.applier->unreplayable(); !cause.empty())
         return new_copy_because(cause);
       const auto applied = RAFTKV_TRY(feed.applier->apply_some());
@@ -157,7 +158,7 @@ Result<MigrationEvent> PsyncTasks::follow() {
       moved |= applied;
     }
     if (Clock::now() >= slots_check_at_ && have_slots_moved())
-      return new_copy_because("slots of the source have moved");
+      return new_copy_because("slots have moved on the source");
     migration_.keep_alive();
     RAFTKV_TRY(migration_.writer().status());
     measure_lag();

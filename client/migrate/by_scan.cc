@@ -12,8 +12,8 @@ void check_notifications(RedisSource& server, Reporter& reporter) {
   const std::string letters =
       setting && setting->elements.size() == 2 ? setting->elements[1].text : "";
   if (letters.contains('E') && letters.contains('A')) return;
-  reporter.warn("make sure that notify-keyspace-events at " + server.options().address.to_string() +
-                " has the letters E and A; otherwise changes are copied only by the cutover");
+  reporter.warn("make sure that notify-keyspace-events on " + server.options().address.to_string() +
+                " includes the flags E and A; otherwise changes are not copied until the cutover");
 }
 
 }  // namespace

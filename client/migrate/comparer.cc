@@ -29,7 +29,8 @@ Result<std::vector<Dump>> dump_from_target(Target& target, uint32_t database,
   }
   std::vector<Result<Reply>> answers = target.client(database).pipeline(questions);
   const auto failed = std::ranges::find(answers, false, &Result<Reply>::has_value);
-  if (failed != answers.end()) return std::unexpected("the cluster: " + failed->error().text);
+  if (failed != answers.end())
+    return std::unexpected("could not read from the cluster: " + failed->error().text);
   std::vector<Dump> dumps(keys.size());
   for (size_t i = 0; i < keys.size(); ++i) {
     dumps[i].payload = std::move(answers[2 * i]->text);
@@ -111,7 +112,7 @@ class Verifier {
     std::erase_if(compared.differences, [&](const Difference& one) {
       const Kind kind = one.what.kind;
       if (skip_.names_key(one.key) || (skip_.unsupported && kind == Kind::kUnsupported)) {
-        reporter_.warn("skipped: key " + key_in_database(one.key, compared.database));
+        reporter_.warn("skipped key " + key_in_database(one.key, compared.database));
         ++result.skipped;
       } else if (kind == Kind::kLateTtl && is_redis_6) {
         ++result.late_ttls;  // it sends relative TTLs, so they are late by the lag
@@ -207,19 +208,22 @@ void Verification::add(const Verification& other) {
 
 std::string Verification::text() const {
   if (!differences.empty()) {
-    return fmt::format("The data differ. The first differences:\n  {}",
+    return fmt::format("The source and the cluster differ. First differences:\n  {}",
                        fmt::join(differences, "\n  "));
   }
   const std::string busy =
-      changing == 0 ? "" : fmt::format(" ({} were changing, and could not be compared)", changing);
-  const std::string late =
-      late_ttls == 0
+      changing == 0
           ? ""
-          : fmt::format(", except that {} expire later here: Redis 6 sends relative TTLs",
-                        late_ttls);
-  std::string text = fmt::format("No difference in {}{}{}.",
+          : fmt::format(" {} kept changing and could not be compared.", plural(changing, "key"));
+  const std::string late = late_ttls == 0
+                               ? ""
+                               : fmt::format(
+                                     " However, {} will expire later in RaftKV than on the source, "
+                                     "because Redis 6 replicates relative TTLs.",
+                                     plural(late_ttls, "key"));
+  std::string text = fmt::format("No differences in {}.{}{}",
                                  plural(keys - std::min(keys, skipped), "key"), busy, late);
-  if (skipped != 0) text += fmt::format(" {} keys were skipped.", skipped);
+  if (skipped != 0) text += fmt::format(" Skipped {}.", plural(skipped, "key"));
   if (lagging_groups != 0) {
     text += fmt::format(" The cutover will update the consumer groups of {}.",
                         plural(lagging_groups, "stream"));
@@ -231,7 +235,9 @@ Result<Verification> verify(Shards& shards, Target& target, const SkipRules& ski
                             Reporter& reporter) {
   const auto import = RAFTKV_TRY(target.import());
   if (import && !import->progress.following) {
-    return std::unexpected("the migration is still copying: compare when it follows the source");
+    return std::unexpected(
+        "the migration is still copying keys; try again when 'raftkv-cli migrate status' reports "
+        "'following'");
   }
   Verifier verifier(shards, target, skip, reporter, import.has_value());
   const auto has_enough = [&] {
@@ -239,7 +245,7 @@ Result<Verification> verify(Shards& shards, Target& target, const SkipRules& ski
   };
   const auto done = compare_all(shards, target, [&](BatchComparison compared) -> Result<> {
     auto checked = verifier.check_differences(std::move(compared));
-    reporter.progress(fmt::format("comparing  {} keys", verifier.result.keys));
+    reporter.progress(fmt::format("comparing  {}", plural(verifier.result.keys, "key")));
     return has_enough() ? std::unexpected("") : checked;
   });
   if (!done && !has_enough()) return std::unexpected(done.error());

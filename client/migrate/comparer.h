@@ -41,7 +41,7 @@ struct Verification {
   uint64_t late_ttls = 0;                // keys of a Redis 6 that only expire later here
   uint64_t lagging_groups = 0;           // streams whose consumer groups the cutover will update
   uint64_t skipped = 0;                  // keys that the rules allow to be missing
-  std::vector<std::string> differences;  // "'k' has another value"; it stops after a few
+  std::vector<std::string> differences;  // "'k' has a different value"; it stops after a few
 
   void add(const Verification& other);
   std::string text() const;

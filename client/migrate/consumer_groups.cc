@@ -37,7 +37,7 @@ Pipeline pipeline_to(Target& target, uint32_t database) {
     std::vector<Reply> replies;
     for (Result<Reply>& result : target.client(database).pipeline(reads)) {
       if (!result && result.error().code != ErrorCode::kErrorReply) {
-        return std::unexpected("the cluster: " + result.error().text);
+        return std::unexpected("could not read from the cluster: " + result.error().text);
       }
       replies.push_back(result ? *std::move(result)
                                : Reply{Reply::Type::kError, result.error().text, 0, {}});

@@ -9,6 +9,7 @@
 #include <span>
 
 #include "base/check.h"
+#include "base/plural.h"
 #include "client/migrate/consumer_groups.h"
 #include "client/migrate/cutover_machine.h"
 #include "client/migrate/fence.h"
@@ -40,9 +41,11 @@ class CutoverPart {
   Result<> check_complete() {
     const Progress& progress = import_.progress;
     if (!progress.following) {
-      return std::unexpected(fmt::format(
-          "the copy is not complete: {}\nWait until raftkv-cli migrate status says 'following'.",
-          progress.text()));
+      return std::unexpected(
+          fmt::format("the copy is not complete.\n"
+                      "Status: {}\n"
+                      "Wait until 'raftkv-cli migrate status' reports 'following'.",
+                      progress.text()));
     }
     const auto is_new = [&](const Shard& one) { return !progress.covers_slots_of(one); };
     if (!progress.by_scan && std::ranges::any_of(shards_, is_new))
@@ -54,7 +57,7 @@ class CutoverPart {
   Result<> catch_up(std::chrono::milliseconds limit) {
     if (import_.progress.by_scan) return {};
     const auto now = target_.catch_up(shards_, limit);
-    if (!now) return std::unexpected(now.error().text + ". A larger --wait_ms gives it more time");
+    if (!now) return std::unexpected(now.error().text + ". Increase --wait_ms to allow more time");
     import_ = *now;
     return {};
   }
@@ -90,7 +93,8 @@ class CutoverPart {
     import_.token = writer_->token();
     writer_->hide_progress();
     Progress& progress = writer_->progress();
-    progress.trouble = "a cutover has taken over; if it has failed, run migrate again";
+    progress.trouble =
+        "copying was stopped for a cutover; if the cutover failed, run 'raftkv-cli migrate' again";
     // If this process dies, it may leave a part of a key.
     progress.require_comparison();
     return &*writer_;
@@ -108,13 +112,13 @@ class CutoverPart {
     uint64_t keys = 0;
     uint64_t repaired = 0;
     const auto repair = [&](const BatchComparison& compared) {
-      reporter_.progress(fmt::format("comparing  {} keys", keys += compared.count));
+      reporter_.progress(fmt::format("comparing  {}", plural(keys += compared.count, "key")));
       repaired += compared.differences.size();
       return migration.repair(compared);
     };
     RAFTKV_TRY(compare_all(shards_, target_, repair));
-    reporter_.result(
-        target_.labeled(fmt::format("Compared all {} keys; {} needed a repair.", keys, repaired)));
+    reporter_.result(target_.labeled(
+        fmt::format("Compared {} and repaired {}.", plural(keys, "key"), repaired)));
     return {};
   }
 
@@ -130,7 +134,9 @@ using CutoverParts = std::list<CutoverPart>;
 
 void persist_fence(Fence& fence, Reporter& reporter) {
   if (const auto done = fence.persist(); !done)
-    reporter.warn(done.error().text + "\nSo it takes writes again after a restart.");
+    reporter.warn(
+        done.error().text +
+        "\nThe fence was not persisted, so the source will accept writes again if it restarts.");
 }
 
 // The first shard has left import mode, and that is the decision. So the source stays fenced.
@@ -139,7 +145,10 @@ Result<> end_other_imports(std::span<Target> others) {
     const auto import = RAFTKV_TRY(target.import());
     if (!import) return {};
     if (!import->progress.following)
-      return std::unexpected("its copy is no longer complete: " + import->progress.text());
+      return std::unexpected(
+          "the copy on this shard is no longer complete.\n"
+          "Status: " +
+          import->progress.text());
     return without_value(target.call({"RAFT.IMPORT", "END", import->token}));
   };
   for (Target& target : others) {
@@ -147,8 +156,8 @@ Result<> end_other_imports(std::span<Target> others) {
     if (ended) continue;
     return make_error(ErrorCode::kOutcomeUnknown,
                       ended.error().text +
-                          "\nOther shards take writes already, so the source must stay fenced. "
-                          "Run the cutover again.");
+                          "\nOther shards are already accepting writes, so the source must stay "
+                          "fenced. Run the cutover again.");
   }
   return {};
 }
@@ -216,26 +225,30 @@ class Cutover {
 
   void announce() {
     const auto took_ms = (Clock::now() - prepared_at_) / std::chrono::milliseconds(1);
-    reporter_.result(fmt::format("RaftKV has all writes of {}, and takes writes now ({} ms).",
-                                 import_.source, took_ms));
+    reporter_.result(fmt::format(
+        "RaftKV has caught up with {} and is now accepting writes (the cutover took {} ms).",
+        import_.source, took_ms));
     warn_of_skipped_keys();
     if (plan_.reverse || !machine_.may_have_fenced()) return;
-    reporter_.result(fmt::format(
-        "The source refuses writes with NOREPLICAS. To undo that, send to each primary: {}",
-        fence_.undo_command()));
+    reporter_.result(
+        fmt::format("The source now rejects writes with NOREPLICAS. To undo this, run the "
+                    "following on each primary: {}",
+                    fence_.undo_command()));
   }
 
   void warn_of_skipped_keys() {
     for (const CutoverPart& part : parts_) {
       for (const DatabaseKey& key : part.import().progress.skipped)
-        reporter_.warn("skipped: key " + key_in_database(key.name, key.database));
+        reporter_.warn("skipped key " + key_in_database(key.name, key.database));
     }
   }
 
   void warn_of_losses() {
     warn_of_skipped_keys();
     if (plan_.reverse && skip_.functions)
-      reporter_.warn("the source would lose its function libraries, because they are skipped");
+      reporter_.warn(
+          "--reverse will delete the function libraries on the source, because the migration skips "
+          "them");
   }
 
   // The steps that change nothing.
@@ -245,8 +258,8 @@ class Cutover {
     RAFTKV_TRY(for_each_part(&CutoverPart::check_complete));
     if (const auto can = plan_.writers_stopped ? Result<>() : fence_.prepare(); !can) {
       return std::unexpected(can.error().text +
-                             "\nIf the source can't be fenced, stop all programs that write to it, "
-                             "and add --writers_stopped.");
+                             "\nIf the source cannot be fenced, stop all applications that write "
+                             "to it, then rerun the cutover with --writers_stopped.");
     }
     if (plan_.reverse) {
       reverse_to_ = RAFTKV_TRY(check_reversible(*plan_.reverse, shards_, target_));
@@ -270,7 +283,7 @@ class Cutover {
     RAFTKV_TRY(
         for_each_part([this](CutoverPart& part) { return part.complete(plan_.compare_all); }));
     if (plan_.reverse && parts_.front().has_skipped_a_key())
-      return std::unexpected("--reverse would delete the skipped keys at the source");
+      return std::unexpected("--reverse would delete the skipped keys on the source");
     if (!skip_.functions) RAFTKV_TRY(copy_functions(shards_, target_));
     // Last, because the fence does not stop a resharding.
     return check_slots_stable(shards_);
@@ -314,9 +327,10 @@ class Cutover {
     RAFTKV_TRY(done);
     RAFTKV_TRY(wait_for_reverse_link(server, reverse_to_));
     reporter_.result(
-        fmt::format("The source is a replica of {} now. To go back: stop the writers, and send "
-                    "it REPLICAOF NO ONE and CONFIG REWRITE. Without the latter, it follows the "
-                    "cluster again after a restart, and loses its writes",
+        fmt::format("The source is now a replica of {}. To roll back, stop all applications that "
+                    "write to RaftKV, then run REPLICAOF NO ONE and CONFIG REWRITE on the source. "
+                    "Without CONFIG REWRITE, the source will become a replica again when it "
+                    "restarts, and any new writes will be lost",
                     reverse_to_.to_string()));
     return {};
   }
@@ -361,15 +375,16 @@ Result<> finish_interrupted(const CutoverPlan& plan, std::vector<Target>& target
   if (const auto kept = plan.writers_stopped ? Result<>() : keep_fence(plan, source, reporter);
       !kept) {
     return std::unexpected(fmt::format(
-        "{}\nShard {} has left the migration, and others have not. Nothing was changed. If a "
-        "cutover was interrupted, stop all programs that write to the source, and add "
-        "--writers_stopped. If that shard was replaced, it lacks keys: run raftkv-cli migrate "
-        "abort, and begin again.",
+        "{}\n"
+        "Shard {} has left import mode, but other shards have not. Nothing was changed. If a "
+        "cutover was interrupted, stop all applications that write to the source, then rerun the "
+        "cutover with --writers_stopped. If the shard was replaced, some of its keys are missing; "
+        "run 'raftkv-cli migrate abort' and start over.",
         kept.error().text, targets.front().shard()));
   }
   if (plan.dry_run) return {};
   RAFTKV_TRY(end_other_imports(targets));
-  reporter.result("An interrupted cutover is complete now: all shards take writes.");
+  reporter.result("Completed an interrupted cutover: all shards are now accepting writes.");
   return {};
 }
 
@@ -378,7 +393,8 @@ Result<Shards> open_migrated_source(const RedisSource::Options& source,
                                     const ImportStatus& import) {
   if (source_name(source) == import.source) return open_primaries(source);
   const auto refusal =
-      make_error(ErrorCode::kRefused, "--from: the migration is from " + import.source);
+      make_error(ErrorCode::kRefused,
+                 "--from does not match the running migration, whose source is " + import.source);
   // A migration by SCAN has no replication id that would reveal a wrong --from, and the cutover
   // would copy that server's keys. So the address must be the same.
   if (import.progress.by_scan) return refusal;

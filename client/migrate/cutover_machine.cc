@@ -45,8 +45,8 @@ CutoverState CutoverMachine::next_state(const Result<>& result, const Findings& 
       // The request may still arrive, so an import that is seen running would prove nothing.
       outcome_ = result;
       add_advice(
-          "The source stays fenced. If raftkv-cli migrate status still shows the migration, run "
-          "the cutover again. Otherwise it is done.",
+          "The source remains fenced. If 'raftkv-cli migrate status' still shows the migration, "
+          "run the cutover again. Otherwise the cutover succeeded.",
           ErrorCode::kOutcomeUnknown);
       return wind_up();
     case kEndingOthers:
@@ -65,7 +65,7 @@ CutoverState CutoverMachine::next_state(const Result<>& result, const Findings& 
     case kReversing:
       if (!result)
         outcome_ =
-            std::unexpected("the cutover is done, but not --reverse: " + result.error().text);
+            std::unexpected("the cutover succeeded, but --reverse failed: " + result.error().text);
       return kEnded;
     case kPersistingFence:
       return kEnded;
@@ -80,18 +80,19 @@ CutoverState CutoverMachine::next_state(const Result<>& result, const Findings& 
 CutoverState CutoverMachine::after_inspection(const Result<>& result, const Findings& findings) {
   if (!result && result.error().code == ErrorCode::kCancelled) {
     outcome_ = std::unexpected(
-        "Meanwhile another cutover, or an abort, has ended the migration, and the cluster takes "
-        "writes. After a cutover the source must stay fenced. Only after an abort, set its "
-        "min-replicas-to-write back.");
+        "Another process has completed or aborted the migration, and the cluster is accepting "
+        "writes. If the migration was completed, the source must stay fenced. Reset "
+        "min-replicas-to-write on the source only if the migration was aborted.");
   } else if (may_have_fenced_) {
     return result ? CutoverState::kLoweringFence : after_lowering(result, findings);
   } else if (findings.was_already_fenced) {
     add_advice(
-        "Another cutover has fenced the source. Wait until it has ended. Only if raftkv-cli "
-        "migrate status then still shows the migration, undo it by: " +
+        "Another cutover has fenced the source. Wait for it to finish, then run 'raftkv-cli "
+        "migrate status'. Remove the fence only if the migration is still in progress. To remove "
+        "it, run: " +
         findings.undo_command);
   } else {
-    add_advice("The cutover has not taken place.");
+    add_advice("The cutover was not performed.");
   }
   return wind_up();
 }
@@ -99,14 +100,14 @@ CutoverState CutoverMachine::after_inspection(const Result<>& result, const Find
 CutoverState CutoverMachine::after_lowering(const Result<>& result, const Findings& findings) {
   if (result) {
     may_have_fenced_ = false;
-    add_advice(std::string("The source takes the writes again.") +
+    add_advice(std::string("The source is accepting writes again.") +
                (findings.has_ended_migrate
-                    ? " Start raftkv-cli migrate again before the next cutover."
+                    ? " Restart 'raftkv-cli migrate' before the next cutover."
                     : ""));
   } else {
     add_advice("The source may still be fenced (" + result.error().text +
-                   "). Only if no other cutover runs, and raftkv-cli migrate status still shows "
-                   "the migration, undo that by: " +
+                   "). Remove the fence only if no other cutover is running and 'raftkv-cli "
+                   "migrate status' still shows the migration. To remove it, run: " +
                    findings.undo_command,
                ErrorCode::kOutcomeUnknown);
   }

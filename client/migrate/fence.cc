@@ -16,7 +16,7 @@ bool is_fence(std::string_view value) {
 
 Result<std::string> config_get_value(RedisSource& server, const std::string& name) {
   const auto reply = RAFTKV_TRY(server.call({"CONFIG", "GET", name}));
-  if (reply.elements.size() != 2) return server.error("has no setting " + name);
+  if (reply.elements.size() != 2) return server.error("did not report the setting " + name);
   return reply.elements[1].text;
 }
 
@@ -29,7 +29,9 @@ Result<> refuse_unfenced_scripts(RedisSource& server) {
   if (server.is_at_least(7, 0)) return {};
   const auto stats = server.call({"INFO", "commandstats"});
   if (!stats || !stats->text.contains("cmdstat_eval")) return without_value(stats);
-  return server.error("has run scripts, and before Redis 7.0 their writes can't be fenced");
+  return server.error(
+      "cannot be fenced, because it runs scripts. Blocking writes from scripts requires Redis 7.0 "
+      "or later");
 }
 
 }  // namespace
@@ -47,7 +49,7 @@ Result<> Fence::prepare() {
   for (Shard& shard : shards_) {
     RAFTKV_TRY(refuse_unfenced_scripts(shard.server));
     const auto lag = RAFTKV_TRY(config_get_value(shard.server, "min-replicas-max-lag"));
-    if (lag == "0") return shard.server.error("can't be fenced while min-replicas-max-lag is 0");
+    if (lag == "0") return shard.server.error("cannot be fenced while min-replicas-max-lag is 0");
     const auto value = RAFTKV_TRY(config_get_value(shard.server, kFenceSetting));
     // Test that CONFIG SET is allowed, by setting a value to itself. Not min-replicas-to-write:
     // that could undo the fence of a concurrent cutover.
@@ -69,7 +71,9 @@ Result<> Fence::raise() {
 Result<> Fence::check() {
   for (Shard& shard : shards_) {
     const auto value = RAFTKV_TRY(config_get_value(shard.server, kFenceSetting));
-    if (value != value_) return shard.server.error("has had its fence changed by someone else");
+    if (value != value_)
+      return shard.server.error(
+          "may no longer be fenced by this cutover: another client changed min-replicas-to-write");
     const auto info = RAFTKV_TRY(shard.server.call({"INFO", "replication"}));
     if (InfoText(info.text).text("role") == "slave") {
       return shard.server.error("has become a replica");
@@ -84,7 +88,7 @@ Result<> Fence::lower() {
     auto server = RAFTKV_TRY(RedisSource::open(shards_[i].server.options()));
     const auto value = config_get_value(server, kFenceSetting);
     if (!value || !is_fence(*value)) return without_value(value);
-    if (*value != value_) return server.error("has the fence of another cutover");
+    if (*value != value_) return server.error("is fenced by another cutover");
     return set_fence(server, original_values_[i]);
   };
   Result<> all;
@@ -105,7 +109,7 @@ Result<> Fence::persist() {
 }
 
 std::string Fence::undo_command() const {
-  return fmt::format("CONFIG SET {} {}, and CONFIG REWRITE", kFenceSetting,
+  return fmt::format("CONFIG SET {} {}, then CONFIG REWRITE", kFenceSetting,
                      original_values_.empty() ? "0" : original_values_.front());
 }
 

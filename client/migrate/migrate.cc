@@ -25,14 +25,15 @@ Result<> check_not_own_source(const Shards& shards, Target& target) {
   const RedisSource& source = shards[0].server;
   if (source.info().text("master_replid") != info.text("master_replid")) return {};
   return source.error(
-      "is this cluster itself. Nothing was changed. Give --from the address of the Redis to copy.");
+      "is part of the target cluster. Nothing was changed. Point --from at the Redis server that "
+      "you want to migrate.");
 }
 
 Result<> check_no_libraries(Target& target) {
   if (RAFTKV_TRY(target.call({"FUNCTION", "LIST"})).elements.empty()) return {};
   return std::unexpected(
-      "a migration needs a cluster without function libraries, because it copies those of the "
-      "source. FUNCTION FLUSH deletes them. Nothing was changed.");
+      "the cluster must not contain function libraries, because the migration copies the source's "
+      "libraries. Delete them with FUNCTION FLUSH. Nothing was changed.");
 }
 
 // The cluster would refuse to begin, too, but with the advice to delete its data.
@@ -40,18 +41,20 @@ Result<> check_no_cutover_done(Shards& shards, Target& target) {
   for (Shard& shard : shards) {
     if (!is_fenced(shard.server)) continue;
     return shard.server.error(
-        "is fenced: a cutover has been done, so the current data is in the cluster that has taken "
-        "over, and the source must stay fenced. Nothing was changed.\nOnly if the cutover has "
-        "failed and the migration was aborted, set the source's min-replicas-to-write back.");
+        "was fenced by an earlier cutover. The target of that cutover now holds the current data, "
+        "so the source must stay fenced. Nothing was changed.\n"
+        "Reset min-replicas-to-write on the source only if that cutover failed and the migration "
+        "was aborted.");
   }
   // A cutover with --writers_stopped leaves no fence.
   const auto keyspace = target.keyspace();
   if (!keyspace) return without_value(keyspace);
   if (key_count(*keyspace) == 0) return check_no_libraries(target);
-  return std::unexpected(fmt::format(
-      "a migration needs a cluster without keys, and this one has {}. If a cutover has been done, "
-      "they are the only current data, and the migration is complete. Nothing was changed.",
-      key_count(*keyspace)));
+  return std::unexpected(
+      fmt::format("a migration requires an empty cluster, but this cluster contains {}. If you "
+                  "have already cut over, the migration is complete and the cluster holds the only "
+                  "current copy of the data. Nothing was changed.",
+                  plural(key_count(*keyspace), "key")));
 }
 
 // Another address than that of the migration must be a successor, as after a failover.
@@ -59,10 +62,11 @@ Result<> check_same_source(const Shards& shards, const std::string& name,
                            const ImportStatus& running) {
   const auto continues = [&](const Shard& shard) { return running.progress.is_history_of(shard); };
   if (name == running.source || std::ranges::all_of(shards, continues)) return {};
-  return std::unexpected(fmt::format(
-      "a migration from {0} has begun, and {1} is not a successor of that server. Nothing was "
-      "changed.\nGive --from {0}, or end that migration with raftkv-cli migrate abort.",
-      running.source, name));
+  return std::unexpected(
+      fmt::format("a migration from {0} is already in progress, and {1} does not share that "
+                  "server's replication history. Nothing was changed.\n"
+                  "Use --from {0}, or cancel that migration with 'raftkv-cli migrate abort'.",
+                  running.source, name));
 }
 
 // Fails if another process keeps the migration going. Takes a few heartbeats to find out.
@@ -77,21 +81,20 @@ Result<> check_not_running(Target& target, bool new_primary) {
     std::this_thread::sleep_for(kHeartbeatInterval / 10);
   }
   return std::unexpected(
-      "another raftkv-cli migrate is running, and goes on. See raftkv-cli migrate status. To "
-      "replace it, stop it first.");
+      "another 'raftkv-cli migrate' process is already running. Check its progress with "
+      "'raftkv-cli migrate status', or stop it before starting a new one.");
 }
 
 void warn_of_min_replicas(Shards& shards, Reporter& reporter) {
   for (Shard& shard : shards) {
     // INFO has this field only if min-replicas-to-write is in effect.
     if (!shard.server.info().number("min_slaves_good_slaves") || is_fenced(shard.server)) continue;
-    reporter.warn(
-        shard.server
-            .error(
-                "has min-replicas-to-write, and counts this process as a good replica. To keep its "
-                "protection, raise the setting by 1 while the migration follows")
-            .error()
-            .text);
+    reporter.warn(shard.server
+                      .error("has min-replicas-to-write set, and counts this process as a healthy "
+                             "replica. To keep the same level of protection, increase the setting "
+                             "by 1 while the migration is running")
+                      .error()
+                      .text);
   }
 }
 
@@ -102,9 +105,10 @@ void warn_of_stray_keys(const RedisSource::Options& source, Reporter& reporter) 
   for (Shard& shard : *shards) {
     const uint64_t keys = count_stray_keys(shard).value_or(0);
     if (keys == 0) continue;
-    reporter.warn(fmt::format(
-        "left out: {} that {} has in slots of other primaries, where no client can read them",
-        plural(keys, "stray key"), shard.server.options().address.to_string()));
+    reporter.warn(
+        fmt::format("skipped {} on {}. Stray keys are in slots that belong to another primary, so "
+                    "clients cannot read them",
+                    plural(keys, "stray key"), shard.server.options().address.to_string()));
   }
 }
 
@@ -127,10 +131,10 @@ Result<> check_may_migrate(MigrationPart& part, const RedisSource::Options& sour
   const bool is_single = !part.sources.front().in_cluster;
   if (is_single && part.target.is_shard()) {
     return part.sources.front().server.error(
-        "is not a Redis Cluster, so its writes may span slots, and can't be spread over shards. "
-        "Nothing was changed.\nMigrate "
-        "into a cluster with one shard. After the cutover: raftkv-cli shards add, and shards "
-        "rebalance.");
+        "is not a Redis Cluster, so its writes may span slots and cannot be distributed across "
+        "shards. Nothing was changed.\n"
+        "Migrate into a single-shard cluster. After the cutover, run 'raftkv-cli shards add', then "
+        "'raftkv-cli shards rebalance'.");
   }
   part.running = RAFTKV_TRY(part.target.import());
   RAFTKV_TRY(check_not_own_source(part.sources, part.target));
@@ -228,7 +232,7 @@ class MigrationLoop {
       case kCopying:
         return psync_->copy();
       case kResuming:
-        migration_.reporter().result("goes on where the migration has stopped");
+        migration_.reporter().result("resuming the migration where it left off");
         return MigrationEvent();
       case kFollowing:
         return psync_->follow();
@@ -263,13 +267,14 @@ class MigrationLoop {
 // `ended`: why the part has stopped. That is no error if somebody else has taken over.
 Result<> outcome_of(MigrationPart& part, const Error& ended) {
   if (!part.migration.writer().was_taken_over()) {
-    return std::unexpected(part.target.labeled(ended.text) +
-                           "\nThe cluster stays in import mode. When the cause is removed, "
-                           "raftkv-cli migrate goes on. "
-                           "raftkv-cli migrate abort ends the migration.");
+    return std::unexpected(
+        part.target.labeled(ended.text) +
+        "\nThe cluster remains in import mode. Fix the cause and rerun 'raftkv-cli migrate' to "
+        "resume, or cancel the migration with 'raftkv-cli migrate abort'.");
   }
   part.migration.reporter().result(
-      "done here: a cutover, an abort or another raftkv-cli migrate has taken over");
+      "finished: the migration was cut over or aborted, or another 'raftkv-cli migrate' process "
+      "has taken over");
   return {};
 }
 

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/plural.h"
 #include "client/transfer/skipped_data.h"
 #include "storage/data/container.h"
 #include "storage/data/type/stream.h"
@@ -69,8 +70,8 @@ Result<> LiveMigration::mark_incomplete() {
 Result<> LiveMigration::end_copy() {
   progress_.following = true;
   RAFTKV_TRY(commit());
-  reporter_.result("copied " + std::to_string(progress_.keys_copied) +
-                   " keys, and follows the source now. Next: raftkv-cli migrate cutover");
+  reporter_.result("copied " + plural(progress_.keys_copied, "key") +
+                   "; now following the source. Next: raftkv-cli migrate cutover");
   return {};
 }
 
@@ -85,7 +86,7 @@ Result<> LiveMigration::write_key(const ImportedKey& key) {
   };
   if (progress_.skip.names_key(key.name)) return skip("");
   if (key.database >= limits_.databases) {
-    return skip("in this database (raise --databases of the nodes)");
+    return skip("the database number is out of range (increase --databases on the nodes)");
   }
   bool fits = true;
   const Emit emit = [&](Words command) {
@@ -95,7 +96,8 @@ Result<> LiveMigration::write_key(const ImportedKey& key) {
     if (fits) add_and_send(key.database, command);
   };
   if (!emit_whole_key(key, /*replace=*/true, kSliceBytes, emit)) emit_key_in_slices(key, emit);
-  if (!fits) return skip("with so large an element (raise --max_entry_bytes of the nodes)");
+  if (!fits)
+    return skip("one of its elements is too large (increase --max_entry_bytes on the nodes)");
   if (has_consumer_groups(key)) ++progress_.group_changes;
   return {};
 }
@@ -109,7 +111,8 @@ Result<> LiveMigration::write_dump(const DatabaseKey& key, const RedisSource::Du
   const auto value = storage::restore_value(dump.payload);
   if (!value) {
     const bool known = value.error().kind == storage::PayloadError::Kind::kUnsupported;
-    return skip_key(key, known ? value.error().text : "in this format: " + value.error().text);
+    const std::string why = known ? "RaftKV cannot store keys " : "could not decode its value: ";
+    return skip_key(key, why + value.error().text);
   }
   progress_.skipped.erase(key);
   return write_key({.database = key.database,
@@ -122,14 +125,15 @@ Result<> LiveMigration::write_dump(const DatabaseKey& key, const RedisSource::Du
 Result<> LiveMigration::skip_key(const DatabaseKey& key, std::string_view why) {
   const std::string name = key_in_database(key.name, key.database);
   if (!progress_.skip.unsupported && !progress_.skip.names_key(key.name)) {
-    return std::unexpected(fmt::format(
-        "key {}: RaftKV can't hold keys {}.\nDelete the key at the source, or give raftkv-cli "
-        "migrate --skip_key='{}', or --skip_unsupported for all such keys.",
-        name, why, escape_name(key.name)));
+    return std::unexpected(
+        fmt::format("cannot copy key {}: {}.\n"
+                    "Delete the key on the source, or rerun the migration with --skip_key='{}'. To "
+                    "skip all such keys, use --skip_unsupported.",
+                    name, why, escape_name(key.name)));
   }
   has_skipped_a_key_ = true;
   if (!progress_.needs_comparison) progress_.skipped.insert(key);
-  reporter_.warn(fmt::format("skipped: key {}{}{}", name, why.empty() ? "" : " ", why));
+  reporter_.warn(fmt::format("skipped key {}{}{}", name, why.empty() ? "" : ": ", why));
   if (key.database < limits_.databases) add_and_send(key.database, {{"DEL", key.name}});
   keep_alive();
   return {};
@@ -138,8 +142,8 @@ Result<> LiveMigration::skip_key(const DatabaseKey& key, std::string_view why) {
 void LiveMigration::require_comparison(std::string_view reason) {
   if (progress_.needs_comparison) return;
   progress_.require_comparison();
-  reporter_.warn(
-      fmt::format("{}. So writes will stop while the cutover compares all keys", reason));
+  reporter_.warn(fmt::format(
+      "{}. As a result, writes will be blocked while the cutover compares all keys", reason));
 }
 
 Result<> LiveMigration::repair(const BatchComparison& compared) {
@@ -161,7 +165,7 @@ void LiveMigration::send() {
     counted_since_ = last_sent_at_;
   }
   if (progress_.listed_key_bytes() > kListedKeyBytesMax) {
-    require_comparison("too many keys are skipped, or wait to be copied by value");
+    require_comparison("too many keys are skipped or waiting to be recopied");
   }
   writer_->send(progress_.encode());
   if (shows_progress_) reporter_.progress(progress_.text());

@@ -35,7 +35,7 @@ class LiveMigration {
   // can't hold if the operator allows that, and otherwise fail with its name.
   Result<> write_key(const ImportedKey& key);
   Result<> write_dump(const DatabaseKey& key, const RedisSource::Dump& dump);
-  // `why` completes "RaftKV can't hold keys ...".
+  // `why` completes "cannot copy key K: ...".
   Result<> skip_key(const DatabaseKey& key, std::string_view why);
   // From now on the stale and the skipped keys are not listed, and the cutover compares all keys.
   void require_comparison(std::string_view reason);

@@ -22,8 +22,8 @@ std::string MigrationMachine::step(const MigrationEvent& event) {
       by_scan_ = true;
       enter(kScanning);
       return event.reason +
-             "\nSo the keys are copied by SCAN and keyspace notifications. That can miss changes, "
-             "so writes will stop while the cutover compares all keys.";
+             "\nFalling back to SCAN and keyspace notifications. This method can miss changes, so "
+             "writes will be blocked while the cutover compares all keys.";
     case Kind::kInterrupted:
       return on_interruption(event.reason);
     case Kind::kUnreplayable:
@@ -89,8 +89,8 @@ std::string MigrationMachine::on_answers(size_t copies, size_t continuations) {
   // arrived, because the source may die of its fork.
   enter(continuations != 0 ? kRequestingCopies : kAwaitingFiles);
   if (copy_ == Copy::kOutdated) return "";
-  return "the source can't continue where the migration has stopped, so all keys are copied again "
-         "(a larger repl-backlog-size there bridges longer interruptions)";
+  return "a partial resync with the source is not possible, so all keys will be copied again "
+         "(increase repl-backlog-size on the source to tolerate longer interruptions)";
 }
 
 std::string MigrationMachine::on_interruption(const std::string& reason) {
@@ -98,12 +98,12 @@ std::string MigrationMachine::on_interruption(const std::string& reason) {
   RAFTKV_CHECK(state_ != kReconnecting, "a migration is interrupted while it has no connection");
   if (state_ == kAwaitingFiles || copy_ == Copy::kPartial) ++failed_copies_;
   if (failed_copies_ == kFailedCopiesMax) {
-    reason_ = reason + ", again and again during the copy. Its log says why";
+    reason_ = reason + "; the copy has failed repeatedly. Check the source's log for the cause";
     enter(kEnded);
     return "";
   }
   enter(kReconnecting);
-  return reason + "; connecting again";
+  return reason + "; reconnecting";
 }
 
 void MigrationMachine::enter(MigrationState state) {

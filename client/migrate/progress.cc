@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "base/plural.h"
+
 namespace raftkv::client {
 
 static void to_json(nlohmann::json& json, const DatabaseKey& key) {
@@ -78,7 +80,8 @@ Result<Progress> Progress::decode(std::string_view text) {
     return nlohmann::json::parse(text).get<Progress>();
   } catch (const nlohmann::json::exception&) {
     return std::unexpected(
-        "another program has begun the import; RAFT.IMPORT STATE and RAFT.IMPORT END end it");
+        "the import was started by another program; to end it, get its token with RAFT.IMPORT "
+        "STATE and pass it to RAFT.IMPORT END");
   }
 }
 
@@ -87,15 +90,16 @@ std::string Progress::text() const {
   if (following) {
     size_t stale = 0;
     for (const auto& [shard, position] : positions) stale += position.stale.size();
-    return fmt::format("following  lag {:.3f} s, {} {}/s{}{}{}", static_cast<double>(lag_ms) / 1000,
-                       writes_per_s, by_scan ? "keys" : "writes",
-                       stale == 0 ? "" : fmt::format(", {} keys to copy again", stale),
-                       skipped.empty() ? "" : fmt::format(", {} keys skipped", skipped.size()),
-                       needs_comparison ? "; the cutover will compare all keys" : "");
+    return fmt::format(
+        "following  lag {:.3f} s, {} {}/s{}{}{}", static_cast<double>(lag_ms) / 1000, writes_per_s,
+        by_scan ? "keys" : "writes",
+        stale == 0 ? "" : fmt::format(", {} to recopy", plural(stale, "key")),
+        skipped.empty() ? "" : fmt::format(", {} skipped", plural(skipped.size(), "key")),
+        needs_comparison ? "; the cutover will compare all keys" : "");
   }
   const uint64_t all = std::max<uint64_t>({keys_expected, keys_copied, 1});
-  return fmt::format("copying    {} %, {} of about {} keys", keys_copied * 100 / all, keys_copied,
-                     keys_expected);
+  return fmt::format("copying    {}%, {} of about {}", keys_copied * 100 / all, keys_copied,
+                     plural(keys_expected, "key"));
 }
 
 }  // namespace raftkv::client

@@ -8,7 +8,7 @@ namespace raftkv::client {
 
 Result<Address> check_reversible(const ReversePlan& plan, Shards& shards, Target& target) {
   if (shards[0].in_cluster) {
-    return std::unexpected("--reverse: a Redis Cluster can't become the replica of another server");
+    return std::unexpected("--reverse: a Redis Cluster cannot become a replica of another server");
   }
   RAFTKV_TRY(target.running_import());
   const Address leader = *target.client().leader();
@@ -24,8 +24,8 @@ Result<Address> check_reversible(const ReversePlan& plan, Shards& shards, Target
   if (!reply) return std::unexpected("--reverse: " + reply.error().text);
   if (!reply->is_error()) return plan.to.value_or(leader);
   return std::unexpected(
-      "--reverse: the cluster refuses the login of the replica; give it with --reverse_user and "
-      "--reverse_password_file");
+      "--reverse: the cluster rejected the replica's credentials; specify them with --reverse_user "
+      "and --reverse_password_file");
 }
 
 Result<> start_reverse_replication(const ReversePlan& plan, RedisSource& server,
@@ -53,7 +53,8 @@ Result<> wait_for_reverse_link(RedisSource& server, const Address& primary) {
     std::this_thread::sleep_for(std::chrono::milliseconds(50));
   }
   return server.error(
-      fmt::format("has no link to {} yet: it still loads the data, or its log has an error",
+      fmt::format("is not replicating from {} yet. It may still be loading the data; if not, check "
+                  "its log for errors",
                   primary.to_string()));
 }
 

@@ -37,7 +37,7 @@ uint32_t database_number(std::string_view text) {
 }
 
 std::string unknown_keys_text(const Arguments& words) {
-  return "the keys of the write " + storage::printable_key(words[0]) + " are not known";
+  return "could not determine the keys written by " + storage::printable_key(words[0]);
 }
 
 // True for replicated commands that are skipped. FUNCTION is one: copy_functions() copies those.
@@ -50,7 +50,8 @@ bool changes_no_key(std::string_view name) {
 // otherwise empty. A flush would delete the other shards' keys. A slot migration deletes a key in
 // one replication stream and creates it in another, in unknown order.
 std::string_view cross_shard_change(std::string_view name) {
-  if (is_any_of(name, {"FLUSHALL", "FLUSHDB"})) return "a primary of the source was flushed";
+  if (is_any_of(name, {"FLUSHALL", "FLUSHDB"}))
+    return "FLUSHALL or FLUSHDB was run on one of the source's primaries";
   const bool moves = is_any_of(name, {"RESTORE-ASKING", "TRIMSLOTS", "CLUSTER"});
   return moves ? "the source is moving slots" : "";
 }
@@ -194,7 +195,7 @@ Result<> StreamApplier::receive(std::string_view bytes) {
     const resp::ParseStatus status = parser_.parse(rest);
     if (status == resp::ParseStatus::kNeedMore) break;
     if (status == resp::ParseStatus::kError) {
-      return std::unexpected("the replication stream can't be read: " + parser_.error());
+      return std::unexpected("could not parse the replication stream: " + parser_.error());
     }
     rest.remove_prefix(parser_.consumed());
     last_parsed_.end_offset += parser_.consumed();
@@ -221,9 +222,9 @@ void StreamApplier::add_write(Arguments words) {
                     is_any_of(name, {"BF.ADD", "BF.MADD", "BF.INSERT", "BF.RESERVE"});
   if (has_unreplicated_effects(words)) {
     migration_.reporter().warn(
-        "the source gets BITFIELD with OVERFLOW FAIL. If all operations of a call fail, the source "
-        "pads the key with zeros, and does not tell its replicas. raftkv-cli migrate cutover "
-        "--compare_all copies those zeros, too");
+        "clients are running BITFIELD with OVERFLOW FAIL on the source. If all operations in such "
+        "a call fail, the source pads the key with zeros but does not replicate the change. To "
+        "copy this padding, run the cutover with --compare_all");
   }
   write.words = std::move(words);
 }
@@ -287,7 +288,8 @@ Result<> StreamApplier::commit_writes(size_t count) {
       if (write == by_index.end() || write->second->by_value) return committed;
       write->second->by_value = true;
       migration_.reporter().warn(
-          fmt::format("some {} writes fail here, so their keys are copied by value",
+          fmt::format("some {} commands fail in RaftKV, so the affected keys are recopied from the "
+                      "source instead",
                       storage::printable_key(write->second->words[0])));
     }
   }
@@ -419,7 +421,7 @@ void StreamApplier::dump_stale_keys() {
   for (const auto& [database, names] : by_database) {
     auto dumps = source_.dump_some(database, names);
     if (!dumps) {
-      migration_.reporter().warn(dumps.error().text + "; trying again");
+      migration_.reporter().warn(dumps.error().text + "; retrying");
       next_dump_at_ = Clock::now() + std::chrono::seconds(1);
       return;
     }

@@ -7,6 +7,7 @@
 #include <thread>
 #include <utility>
 
+#include "base/plural.h"
 #include "client/admin/node_status.h"
 
 namespace raftkv::client {
@@ -21,7 +22,7 @@ Result<Positions> current_positions(Shards& shards, const SlotSet& wanted) {
     const auto reply = RAFTKV_TRY(shard.server.call({"INFO", "replication"}));
     const InfoText info(reply.text);
     const auto offset = info.number("master_repl_offset");
-    if (!offset) return shard.server.error("has no master_repl_offset in INFO");
+    if (!offset) return shard.server.error("does not report master_repl_offset in INFO");
     positions[shard.name()] = {.id = std::string(info.text("master_replid")), .offset = *offset};
   }
   return positions;
@@ -30,18 +31,19 @@ Result<Positions> current_positions(Shards& shards, const SlotSet& wanted) {
 // Why the migration has not reached `goal`; empty if it has.
 std::string catch_up_gap_text(const Progress& progress, const Positions& goal, uint64_t rounds) {
   if (!progress.following) return "the copy is not complete";
-  if (progress.by_scan) return progress.rounds >= rounds ? "" : "it is copying changed keys";
+  if (progress.by_scan) return progress.rounds >= rounds ? "" : "it is still copying changed keys";
   uint64_t behind = 0;
   int64_t stale = 0;
   for (const auto& [name, wanted] : goal) {
     const Progress::Position& reached = progress.positions.at(name);
-    if (reached.id != wanted.id) return "it follows another server, or an earlier run of it";
+    if (reached.id != wanted.id)
+      return "it is following a different server, or the source has restarted";
     behind += wanted.offset - std::min(wanted.offset, reached.offset);
     stale += std::ranges::count_if(reached.stale,
                                    [&](const auto& key) { return key.second <= wanted.offset; });
   }
-  if (behind != 0) return fmt::format("it is {} bytes behind", behind);
-  return stale == 0 ? "" : fmt::format("it still copies {} keys by value", stale);
+  if (behind != 0) return fmt::format("it is {} behind", plural(behind, "byte"));
+  return stale == 0 ? "" : fmt::format("it is still recopying {}", plural(stale, "key"));
 }
 
 // The primary that has taken the place of the one with this name: that with most of its slots, and
@@ -86,7 +88,9 @@ Result<std::vector<Target>> Target::open_all(const std::vector<Address>& nodes,
     target.slots_ = shard.slots;
   }
   if (!all.empty()) return all;
-  return std::unexpected("this shard waits for raftkv-cli shards create, add or replace");
+  return std::unexpected(
+      "this shard has not joined a cluster yet; run 'raftkv-cli shards create', 'shards add' or "
+      "'shards replace' first");
 }
 
 std::string Target::labeled(std::string_view text) const {
@@ -128,7 +132,8 @@ Result<TargetLimits> Target::limits() {
     const auto reply = RAFTKV_TRY(call({"CONFIG", "GET", name}));
     const auto number =
         reply.elements.size() == 2 ? info_number(reply.elements[1].text) : std::nullopt;
-    if (!number) return std::unexpected(fmt::format("the cluster has no setting {}", name));
+    if (!number)
+      return std::unexpected(fmt::format("the cluster did not report the setting {}", name));
     *value = *number;
   }
   return *(limits_ = limits);
@@ -193,11 +198,12 @@ Result<> Target::check_source_intact(const Shards& shards, const Progress& progr
     const Shard& heir = heir_of(name, shards, progress);
     const uint64_t theirs = key_count(heir.server.info());
     if (2 * theirs * progress.positions.size() >= ours) continue;
-    return heir.server.error(fmt::format(
-        "may have lost its data: it has restarted or been replaced, and has {} keys. The cluster "
-        "keeps its copy, with {} keys.\nTo use that copy as it is: raftkv-cli migrate abort. To "
-        "replace it by what the source has now: raftkv-cli migrate with --copy_again.",
-        theirs, ours));
+    return heir.server.error(
+        fmt::format("may have lost its data: it was restarted or replaced, and now has {}. The "
+                    "cluster has kept its copy ({}).\n"
+                    "To use that copy as is, run 'raftkv-cli migrate abort'. To replace it with "
+                    "the source's current data, rerun 'raftkv-cli migrate' with --copy_again.",
+                    plural(theirs, "key"), plural(ours, "key")));
   }
   return {};
 }
@@ -222,8 +228,8 @@ Result<ImportStatus> Target::catch_up(Shards& shards, std::chrono::milliseconds 
     if (missing.empty()) return found;
     if (Clock::now() >= deadline) {
       return std::unexpected(
-          fmt::format("the migration has not caught up in {} ms: {}{}", limit.count(), missing,
-                      found->is_stalled() ? " (does raftkv-cli migrate run?)" : ""));
+          fmt::format("the migration did not catch up within {} ms: {}{}", limit.count(), missing,
+                      found->is_stalled() ? " (is 'raftkv-cli migrate' running?)" : ""));
     }
     // Polls the progress that another process commits. Short, because writers may be paused.
     std::this_thread::sleep_for(std::chrono::milliseconds(1));

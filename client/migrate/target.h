@@ -21,9 +21,11 @@
 namespace raftkv::client {
 
 inline constexpr char kSlotsMovedError[] =
-    "slots of the source have moved since the copy. raftkv-cli migrate copies all keys again; "
-    "restart it if it does not. Then repeat this command";
-inline constexpr char kNoMigrationError[] = "no migration runs: the cluster is not in import mode";
+    "slots have moved on the source since the keys were copied. Wait for 'raftkv-cli migrate' to "
+    "copy all keys again, then rerun this command. If copying does not start, restart the "
+    "migration";
+inline constexpr char kNoMigrationError[] =
+    "no migration is in progress: the cluster is not in import mode";
 
 struct TargetLimits {
   uint64_t databases = 0;
@@ -48,7 +50,7 @@ class Target {
   // Returns a Target with its own connections, for another thread.
   Target clone() const { return clone(timeout_); }
   Target clone(std::chrono::milliseconds timeout) const;
-  // The shards of `nodes` that have slots, by number; or just that cluster.
+  // The shards of `nodes` that have slots, by number; or just the single shard.
   static Result<std::vector<Target>> open_all(const std::vector<Address>& nodes,
                                               std::chrono::milliseconds timeout);
 

@@ -73,15 +73,16 @@ Definitions parse_acl_list(const Reply& listed) {
 Result<Definitions> read_definitions(Shards& shards, const std::vector<std::string>& command,
                                      const std::function<Definitions(const Reply&)>& parse,
                                      std::string_view kind) {
-  const std::string advice = fmt::format(" (--skip_{} leaves them out)", kind);
+  const std::string advice = fmt::format(" (use --skip_{} to skip them)", kind);
   Definitions all;
   for (Shard& shard : shards) {
     const auto listed = shard.server.call(command);
     if (!listed) return std::unexpected(listed.error().text + advice);
     for (const auto& [name, text] : parse(*listed)) {
       if (all.emplace(name, text).first->second == text) continue;
-      return shard.server.error(fmt::format("has other {} than the other primaries: {}{}", kind,
-                                            storage::printable_key(name), advice));
+      return shard.server.error(fmt::format(
+          "does not have the same {} as the other primaries: the definition of {} differs{}", kind,
+          storage::printable_key(name), advice));
     }
   }
   return all;
@@ -131,7 +132,7 @@ Result<> set_user(Target& target, const std::string& name, const std::string& ru
               : without_value(target.call(std::move(args)));
   if (set) return {};
   return std::unexpected(fmt::format(
-      "the user {} is refused: {}\nChange the user at the source, or add --skip_user='{}'.",
+      "user {} was rejected: {}\nChange the user on the source, or add --skip_user='{}'.",
       storage::printable_key(name), set.error().text, escape_name(name)));
 }
 
@@ -150,7 +151,7 @@ Result<> copy_functions(Shards& shards, Target& target, bool dry_run) {
     const auto loaded = load_library(target, name, code, dry_run);
     if (loaded) continue;
     return std::unexpected(
-        fmt::format("the library {} is refused: {} (--skip_functions leaves libraries out)",
+        fmt::format("library {} was rejected: {} (use --skip_functions to skip all libraries)",
                     storage::printable_key(name), loaded.error().text));
   }
   return {};
@@ -181,14 +182,15 @@ Result<> copy_users(Shards& shards, Target& target, const std::set<std::string>&
   for (const auto& [name, rules] : *theirs) {
     if ((*ours)[name] == rules) continue;
     if (!may_change(name)) {
-      reporter.warn(fmt::format(
-          "the user {} is not copied, because the cluster has its own; compare ACL GETUSER on both",
-          storage::printable_key(name)));
+      reporter.warn(
+          fmt::format("user {} was not copied, because the cluster already has a user with that "
+                      "name; compare the output of ACL GETUSER on the source and the cluster",
+                      storage::printable_key(name)));
       if (name == "default" && !rules.contains("nopass") && (*ours)[name].contains("nopass")) {
         reporter.warn(
-            "WARNING: the source requires a password, and the cluster does not. Before the "
-            "cutover: ACL SETUSER default >PASSWORD. Then start raftkv-cli migrate again, with "
-            "that password in RAFTKV_PASSWORD");
+            "WARNING: the source requires a password, but the cluster does not. Before the "
+            "cutover, run ACL SETUSER default >PASSWORD on the cluster. Then restart 'raftkv-cli "
+            "migrate' with that password in RAFTKV_PASSWORD");
       }
     } else if (auto set = set_user(target, name, rules + channels, dry_run); !set) {
       return set;
@@ -198,11 +200,12 @@ Result<> copy_users(Shards& shards, Target& target, const std::set<std::string>&
   for (const auto& [name, rules] : *ours) {
     if (theirs->contains(name) || !may_change(name)) continue;
     RAFTKV_TRY(target.call({"ACL", "DELUSER", name}));
-    reporter.warn(fmt::format(
-        "the copy of the user {} is deleted, because {}", storage::printable_key(name),
-        skip.names_user(name) ? "it is skipped" : "the source does not have that user now"));
+    reporter.warn(fmt::format("deleted user {} from the cluster, because {}",
+                              storage::printable_key(name),
+                              skip.names_user(name) ? "that user is now skipped"
+                                                    : "that user no longer exists on the source"));
   }
-  for (const std::string& name : skip.users) reporter.warn(fmt::format("skipped: user '{}'", name));
+  for (const std::string& name : skip.users) reporter.warn(fmt::format("skipped user '{}'", name));
   return {};
 }
 

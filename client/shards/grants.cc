@@ -26,7 +26,8 @@ Result<> ask_grantor(const char* subcommand, const std::string& proposed, ShardA
     const bool awaits_offer = error.starts_with("NOOFFER ") && Clock::now() < offers_due;
     if (!awaits_silence && !awaits_offer) {
       const bool has_code = reply.error().code == ErrorCode::kErrorReply;
-      return grantor.error("refuses: " + (has_code ? error.substr(error.find(' ') + 1) : error));
+      return grantor.error("rejected the request: " +
+                           (has_code ? error.substr(error.find(' ') + 1) : error));
     }
     for (ShardAdmin* candidate : candidates) {
       RAFTKV_TRY(

@@ -9,6 +9,7 @@
 
 #include "base/check.h"
 #include "base/parse_number.h"
+#include "base/plural.h"
 #include "client/shards/core/mover.h"
 #include "client/shards/slot_copier.h"
 
@@ -20,13 +21,13 @@ static_assert(kMoverSilence >= 3 * kHeartbeatInterval);
 Result<size_t> max_entry_bytes(ShardAdmin& shard) {
   const std::string text = RAFTKV_TRY(shard.setting("max_entry_bytes"));
   if (size_t bytes = 0; parse_number(text, bytes)) return bytes;
-  return shard.error("does not report its max_entry_bytes");
+  return shard.error("returned an invalid value for max_entry_bytes");
 }
 
 class MoverLoop {
  public:
-  MoverLoop(DeploymentAdmin& deployment, const MoverOptions& options, Reporter& reporter)
-      : deployment_(deployment), options_(options), reporter_(reporter) {
+  MoverLoop(ClusterAdmin& cluster, const MoverOptions& options, Reporter& reporter)
+      : cluster_(cluster), options_(options), reporter_(reporter) {
     take_reports();
   }
 
@@ -53,10 +54,10 @@ class MoverLoop {
   }
 
  private:
-  ShardAdmin& shard(uint32_t number) { return deployment_.shards().at(number).value(); }
+  ShardAdmin& shard(uint32_t number) { return cluster_.shards().at(number).value(); }
 
   void take_reports() {
-    for (const auto& [number, admin] : deployment_.shards()) {
+    for (const auto& [number, admin] : cluster_.shards()) {
       if (admin) seen_.reports.insert_or_assign(number, admin->report());
     }
   }
@@ -65,13 +66,13 @@ class MoverLoop {
     using enum MoverAction::Kind;
     switch (action.kind) {
       case kFind:
-        RAFTKV_TRY(deployment_.serving(action.shard));
+        RAFTKV_TRY(cluster_.serving(action.shard));
         [[fallthrough]];
       case kRead:
         RAFTKV_TRY(shard(action.shard).refresh());
         return 0;
       case kReadAll:
-        RAFTKV_TRY(deployment_.refresh());
+        RAFTKV_TRY(cluster_.refresh());
         return 0;
       case kCall:
         return call(action);
@@ -106,14 +107,15 @@ class MoverLoop {
     const uint64_t expected = static_cast<uint64_t>(source.report().keys) * move.slots.size() /
                               std::max<size_t>(source.record().owned().size(), 1);
     const std::string label = move_text(move);
-    reporter_.progress(label + "  waits for a snapshot");
+    reporter_.progress(label + "  waiting for a snapshot");
     seen_.link.keys = RAFTKV_TRY(copier_->copy_snapshot([&](uint64_t copied) {
-      reporter_.progress(fmt::format("{}  copying {} %, {} keys", label,
-                                     copied * 100 / std::max(expected, copied + 1), copied));
+      reporter_.progress(fmt::format("{}  copying {}%, {}", label,
+                                     copied * 100 / std::max(expected, copied + 1),
+                                     plural(copied, "key")));
     }));
     RAFTKV_TRY(writer_->drain());
     auto connection = Connection::connect(leader, Clock::now() + source.timeout());
-    if (!connection) return source.error("can't be reached: " + connection.error().text);
+    if (!connection) return source.error("is unreachable: " + connection.error().text);
     leader_.emplace(*std::move(connection));
     return {};
   }
@@ -141,7 +143,7 @@ class MoverLoop {
     writer_.reset();
   }
 
-  DeploymentAdmin& deployment_;
+  ClusterAdmin& cluster_;
   const MoverOptions& options_;
   Reporter& reporter_;
   MoverObservation seen_;
@@ -155,9 +157,8 @@ class MoverLoop {
 }  // namespace
 
 Result<> run_mover_loop(const std::function<Result<MoverAction>(const MoverObservation&)>& next,
-                        DeploymentAdmin& deployment, const MoverOptions& options,
-                        Reporter& reporter) {
-  for (MoverLoop loop(deployment, options, reporter);;) {
+                        ClusterAdmin& cluster, const MoverOptions& options, Reporter& reporter) {
+  for (MoverLoop loop(cluster, options, reporter);;) {
     const MoverAction action = RAFTKV_TRY(next(loop.observe()));
     if (action.kind == MoverAction::Kind::kDone) return {};
     loop.perform(action);

@@ -18,9 +18,8 @@ struct MoverOptions {
   bool force = false;       // although a target seems to lack room
 };
 
-// Calls `next` until it fails or is done. The first call gets the reports that `deployment` has.
+// Calls `next` until it fails or is done. The first call gets the reports that `cluster` has.
 Result<> run_mover_loop(const std::function<Result<MoverAction>(const MoverObservation&)>& next,
-                        DeploymentAdmin& deployment, const MoverOptions& options,
-                        Reporter& reporter);
+                        ClusterAdmin& cluster, const MoverOptions& options, Reporter& reporter);
 
 }  // namespace raftkv::client

@@ -8,6 +8,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/plural.h"
 #include "client/admin/fastest_first.h"
 
 namespace raftkv::client {
@@ -57,25 +58,29 @@ Result<std::string> check_programs_ready(ShardAdmin& single, bool force) {
   for (const Address& address : single.nodes()) add_usage(address, single.timeout(), usage);
   std::string warnings;
   if (!usage.per_shard_commands.empty()) {
-    warnings += fmt::format("Warning: clients have used {}, which will cover only one shard.\n",
-                            fmt::join(usage.per_shard_commands, ", "));
+    warnings += fmt::format(
+        "Warning: clients have used commands that will apply to only one shard at a time: {}.\n",
+        fmt::join(usage.per_shard_commands, ", "));
   }
   if (!RAFTKV_TRY(single.setting("notify-keyspace-events")).empty())
     warnings +=
-        "Warning: keyspace notifications are on. A subscriber will get only those of its shard.\n";
+        "Warning: keyspace notifications are enabled. Subscribers will only receive events from "
+        "the shard they are connected to.\n";
   if (!usage.asked_for_slots && single.report().keys != 0)
     warnings +=
-        "Warning: no client has asked for the slot map. All programs will need a cluster client.\n";
+        "Warning: no client has requested the slot map. All applications will need a Redis Cluster "
+        "client.\n";
   if (force || (usage.failing_calls == 0 && usage.plain_clients == 0)) return warnings;
   return std::unexpected(fmt::format(
-      "a second shard would break programs that use this cluster. Since its nodes have started, "
-      "at least {} calls would have failed, and {} clients are at a standalone or "
-      "Sentinel port. With shards, a program needs a cluster client; the keys of a command, a "
-      "transaction or a script "
-      "need one hash tag; and SWAPDB is refused, as are changes of users, functions or settings in "
-      "MULTI.\n{}To check a changed program, send CONFIG RESETSTAT to each node, and run it again. "
-      "When the programs are ready, give --force",
-      usage.failing_calls, usage.plain_clients, warnings));
+      "adding a second shard would break applications that use this cluster. At least {} made "
+      "since the nodes started would have failed, and there {} {} on the standalone and Sentinel "
+      "ports. With multiple shards, applications need a Redis Cluster client, and all keys in a "
+      "command, transaction or script must share a hash tag. SWAPDB is rejected, as are changes to "
+      "users, functions or settings inside MULTI.\n"
+      "{}To retest an application after fixing it, run CONFIG RESETSTAT on each node, then run the "
+      "application again. When the applications are ready, rerun this command with --force",
+      plural(usage.failing_calls, "call"), usage.plain_clients == 1 ? "is" : "are",
+      plural(usage.plain_clients, "client"), warnings));
 }
 
 }  // namespace raftkv::client

@@ -1,5 +1,5 @@
-// What raftkv-cli shards does with the slots of a deployment: checks and makes moves, ends
-// migrations, and removes shards. It stores nothing, and may die at any moment.
+// What raftkv-cli shards does with the slots of a cluster: checks, runs and aborts moves, and
+// removes shards. It stores nothing, and may die at any moment.
 #pragma once
 
 #include <cstdint>
@@ -13,8 +13,8 @@ namespace raftkv::client {
 
 class Resharder {
  public:
-  Resharder(DeploymentAdmin& deployment, const MoverOptions& options, Reporter& reporter)
-      : deployment_(deployment), options_(options), reporter_(reporter) {}
+  Resharder(ClusterAdmin& cluster, const MoverOptions& options, Reporter& reporter)
+      : cluster_(cluster), options_(options), reporter_(reporter) {}
 
   // Fails if a move of the plan would. Changes nothing.
   Result<> check(const MovePlan& plan);
@@ -22,11 +22,11 @@ class Resharder {
   Result<MoveOutcome> move(const SlotMove& move);
   // Returns when all shards that answer have the same slot map, and no hidden keys.
   Result<> settle();
-  // Ends all migrations that have not handed their slots off. Returns their slots.
+  // Ends all moves that have not handed their slots off. Returns their slots.
   Result<SlotSet> abort_all();
   // Waits until all shards know of the slots that this one has handed off. Changes nothing.
   Result<> check_last_handoffs(uint32_t number);
-  // After that check, takes a shard without slots out of the deployment, and tells all others.
+  // After that check, takes a shard without slots out of the cluster, and tells all others.
   Result<> retire(uint32_t number);
 
  private:
@@ -35,7 +35,7 @@ class Resharder {
   Result<> revoke(uint32_t number);
   Result<> abort_import(ShardAdmin& target);
 
-  DeploymentAdmin& deployment_;
+  ClusterAdmin& cluster_;
   const MoverOptions& options_;
   Reporter& reporter_;
 };

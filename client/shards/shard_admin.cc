@@ -15,8 +15,7 @@ namespace raftkv::client {
 namespace {
 
 std::string with_login_advice(const Error& error) {
-  const std::string_view advice = password_advice(error.text);
-  return advice.empty() ? error.text : fmt::format("{}; {}", error.text, advice);
+  return with_advice(error.text, password_advice(error.text));
 }
 
 }  // namespace
@@ -38,7 +37,7 @@ Result<ShardAdmin> ShardAdmin::open(std::vector<Address> nodes, std::chrono::mil
   ClusterClient seed(fastest_first(nodes, timeout), options);
   auto report = read_shard_report(seed);
   if (!report) {
-    return std::unexpected(fmt::format("the cluster of {} can't be asked: {}",
+    return std::unexpected(fmt::format("could not query the shard at {}: {}",
                                        nodes.front().to_string(),
                                        with_login_advice(report.error())));
   }
@@ -57,9 +56,9 @@ bool ShardAdmin::is_connected() const {
 
 Result<> ShardAdmin::refresh() {
   auto report = read_shard_report(*client_);
-  if (!report) return error("can't be asked: " + with_login_advice(report.error()));
-  if (report->self.cluster_id != report_.self.cluster_id)
-    return error("has been replaced by another cluster");
+  if (!report) return error("could not be queried: " + with_login_advice(report.error()));
+  if (report->self.shard_id != report_.self.shard_id)
+    return error("has been replaced by a different Raft group");
   report_ = *std::move(report);
   return {};
 }
@@ -78,7 +77,7 @@ Result<> ShardAdmin::wait_until(const std::function<bool(const ShardReport&)>& d
 Result<Reply> ShardAdmin::call(std::vector<std::string> args) {
   const std::string name = args.size() > 1 ? args[0] + " " + args[1] : args[0];
   Result<Reply> result = client_->command(std::move(args), Retry::kSafe);
-  if (!result) return error(fmt::format("fails at {}: {}", name, result.error().text));
+  if (!result) return error(fmt::format("failed to run {}: {}", name, result.error().text));
   return *std::move(result);
 }
 
@@ -88,37 +87,39 @@ Result<> ShardAdmin::learn(const Topology& topology) {
 
 Result<std::string> ShardAdmin::setting(const std::string& name) {
   const auto reply = RAFTKV_TRY(call({"CONFIG", "GET", name}));
-  if (reply.elements.size() != 2) return error("has no setting " + name);
+  if (reply.elements.size() != 2) return error("did not report the setting " + name);
   return reply.elements[1].text;
 }
 
 Result<> check_compatible(ShardAdmin& cluster, ShardAdmin& model) {
   if (cluster.report().cluster_version < model.report().cluster_version) {
     return cluster.error(fmt::format(
-        "has cluster version {}, and shard {} has {}; upgrade it, and run raftkv-cli upgrade "
-        "finish there",
+        "is at cluster version {}, but shard {} is at version {}; upgrade the older shard, then "
+        "run 'raftkv-cli upgrade finish' on it",
         cluster.report().cluster_version, model.number(), model.report().cluster_version));
   }
   if (model.report().has_own_password && !cluster.report().requires_password) {
-    return cluster.error(fmt::format(
-        "requires no password, and shard {} does; give it the same requirepass_file or aclfile",
-        model.number()));
+    return cluster.error(
+        fmt::format("does not require a password, but shard {} does; configure the same "
+                    "requirepass_file or aclfile on both",
+                    model.number()));
   }
   const auto theirs = cluster.setting("databases");
   const auto ours = model.setting("databases");
   if (!theirs || !ours) return without_value(theirs ? ours : theirs);
   if (*theirs == *ours) return {};
-  return cluster.error(fmt::format("has databases = {}, and shard {} has {}; make them equal",
-                                   *theirs, model.number(), *ours));
+  return cluster.error(
+      fmt::format("has databases = {}, but shard {} has databases = {}; use the same value on both",
+                  *theirs, model.number(), *ours));
 }
 
 // --- all shards ----------------------------------------------------------------------------------
 
-Result<DeploymentAdmin> DeploymentAdmin::open(std::vector<Address> nodes,
-                                              std::chrono::milliseconds timeout) {
+Result<ClusterAdmin> ClusterAdmin::open(std::vector<Address> nodes,
+                                        std::chrono::milliseconds timeout) {
   auto first = ShardAdmin::open(std::move(nodes), timeout);
   if (!first) return std::unexpected(first.error());
-  DeploymentAdmin all(timeout);
+  ClusterAdmin all(timeout);
   all.topology_ = first->record().topology;
   if (!first->is_connected()) {
     // Only its addresses are used: a restored shard may know handoffs that never were committed.
@@ -136,38 +137,39 @@ Result<DeploymentAdmin> DeploymentAdmin::open(std::vector<Address> nodes,
 }
 
 // If the other shards list a later group under the number of the given one, that is the shard.
-void DeploymentAdmin::skip_former_group(uint32_t number) {
+void ClusterAdmin::skip_former_group(uint32_t number) {
   const ShardAdmin& given = *shards_.at(number);
   if (!given.record().replaced && !given.is_connected()) return;
   const ShardInfo* listed = topology_.find(number);
   if (listed == nullptr || listed->grant <= given.record().self().grant) return;
   outdated_nodes_ = fmt::format(
-      "{} is a former node of shard {}, which was {}. Stop the former nodes, and give --nodes an "
-      "address of a shard that serves",
+      "{} used to belong to shard {}, but that shard was {}. Stop its old nodes, and point --nodes "
+      "at an active shard",
       given.nodes().front().to_string(), number, listed->left ? "removed" : "replaced");
   shards_.erase(number);
   discover();
 }
 
-Result<ShardAdmin> DeploymentAdmin::connect(uint32_t number) const {
+Result<ShardAdmin> ClusterAdmin::connect(uint32_t number) const {
   const ShardInfo& listed = *topology_.find(number);
   auto shard = ShardAdmin::open(client_addresses(listed), timeout_);
   if (!shard) return std::unexpected(fmt::format("shard {}: {}", number, shard.error().text));
   if (shard->number() == number &&
-      (shard->report().self.cluster_id == listed.cluster_id || !shard->is_connected() ||
-       shard->record().topology.deployment == topology_.deployment)) {
+      (shard->report().self.shard_id == listed.shard_id || !shard->is_connected() ||
+       shard->record().topology.cluster_id == topology_.cluster_id)) {
     return shard;
   }
-  return std::unexpected(fmt::format("shard {}: another cluster answers at {}", number,
-                                     shard->nodes().front().to_string()));
+  return std::unexpected(
+      fmt::format("shard {}: the node at {} belongs to a different cluster or shard", number,
+                  shard->nodes().front().to_string()));
 }
 
-void DeploymentAdmin::discover() {
+void ClusterAdmin::discover() {
   for (bool found = true; found;) {
     std::vector<const ShardRecord*> records;
     for (const auto& [number, shard] : shards_) {
       if (!shard || !shard->is_connected() ||
-          shard->record().topology.deployment != topology_.deployment)
+          shard->record().topology.cluster_id != topology_.cluster_id)
         continue;
       records.push_back(&shard->record());
       topology_.merge({.shards = shard->record().topology.shards});
@@ -187,7 +189,7 @@ void DeploymentAdmin::discover() {
   }
 }
 
-Result<> DeploymentAdmin::refresh() {
+Result<> ClusterAdmin::refresh() {
   Result<> all;
   for (auto& [number, shard] : shards_) {
     const Result<> refreshed = shard ? shard->refresh() : Result<>();
@@ -197,11 +199,13 @@ Result<> DeploymentAdmin::refresh() {
   return all;
 }
 
-Result<ShardAdmin*> DeploymentAdmin::serving(uint32_t number) {
+Result<ShardAdmin*> ClusterAdmin::serving(uint32_t number) {
   const auto found = shards_.find(number);
   if (found == shards_.end()) {
-    return std::unexpected(fmt::format(
-        "there is no shard {}; raftkv-cli shards lists them, and shards add adds one", number));
+    return std::unexpected(
+        fmt::format("shard {} does not exist; list the shards with 'raftkv-cli shards', or add one "
+                    "with 'raftkv-cli shards add'",
+                    number));
   }
   Result<ShardAdmin>& shard = found->second;
   if (!shard) return std::unexpected(shard.error());
@@ -213,15 +217,14 @@ Result<ShardAdmin*> DeploymentAdmin::serving(uint32_t number) {
   if (listed && (phase == ShardPhase::kServing || alone)) return &*shard;
   if (shard->record().replaced) {
     return shard->error(
-        "does not serve: these nodes were replaced or removed. Give --nodes an address of a shard "
-        "that serves");
+        "is not serving: these nodes were replaced or removed. Point --nodes at an active shard");
   }
-  return shard->error(fmt::format(
-      "does not serve: it is {}",
-      listed || phase != ShardPhase::kServing ? name_of(phase) : "another cluster by now"));
+  if (!listed && phase == ShardPhase::kServing)
+    return shard->error("is not serving: its nodes now belong to a different Raft group");
+  return shard->error(fmt::format("is not serving (state: {})", name_of(phase)));
 }
 
-Result<> DeploymentAdmin::teach(const Topology& topology) {
+Result<> ClusterAdmin::teach(const Topology& topology) {
   for (auto& [number, shard] : shards_) {
     if (!shard || !shard->is_connected()) continue;
     RAFTKV_TRY(shard->learn(topology));

@@ -1,4 +1,4 @@
-// The connections of raftkv-cli shards: to one shard, and to all shards of a deployment. Each error
+// The connections of raftkv-cli shards: to one shard, and to all shards of a cluster. Each error
 // names its shard. Not thread-safe.
 #pragma once
 
@@ -62,17 +62,16 @@ class ShardAdmin {
 // Fails unless `cluster` can hold all that `model` can.
 Result<> check_compatible(ShardAdmin& cluster, ShardAdmin& model);
 
-class DeploymentAdmin {
+class ClusterAdmin {
  public:
   // Connects to the shard of `nodes`, and then to all shards that any of them lists. Fails only if
   // the first can't be asked.
-  static Result<DeploymentAdmin> open(std::vector<Address> nodes,
-                                      std::chrono::milliseconds timeout);
+  static Result<ClusterAdmin> open(std::vector<Address> nodes, std::chrono::milliseconds timeout);
 
-  // What the connected shards know together. Empty for a cluster that has never joined.
+  // What the connected shards know together. Empty for a group that has never joined.
   const Topology& topology() const { return topology_; }
   // By number, without those that have left. An error if the shard can't be asked, or if another
-  // cluster answers at its addresses.
+  // Raft group answers at its addresses.
   std::map<uint32_t, Result<ShardAdmin>>& shards() { return shards_; }
   // Not empty if `nodes` were of a group that was replaced or removed: a sentence that says so.
   const std::string& outdated_nodes() const { return outdated_nodes_; }
@@ -85,7 +84,7 @@ class DeploymentAdmin {
   Result<> teach(const Topology& topology);
 
  private:
-  explicit DeploymentAdmin(std::chrono::milliseconds timeout) : timeout_(timeout) {}
+  explicit ClusterAdmin(std::chrono::milliseconds timeout) : timeout_(timeout) {}
 
   Result<ShardAdmin> connect(uint32_t number) const;
   void discover();

@@ -16,62 +16,62 @@
 namespace raftkv::client {
 namespace {
 
-using Clusters = std::vector<ShardAdmin>;
+using RaftGroups = std::vector<ShardAdmin>;
 
-constexpr size_t kDeploymentIdDigits = 40;
+constexpr size_t kClusterIdDigits = 40;
 
-bool has_joined(const ShardAdmin& cluster) {
-  const ShardPhase phase = cluster.report().phase;
+bool has_joined(const ShardAdmin& group) {
+  const ShardPhase phase = group.report().phase;
   return phase == ShardPhase::kJoining || phase == ShardPhase::kServing;
 }
 
-bool is_restored(const ShardAdmin& cluster) {
-  return cluster.report().phase == ShardPhase::kDetached;
+bool is_restored(const ShardAdmin& group) {
+  return group.report().phase == ShardPhase::kDetached;
 }
 
-bool lists(const Topology& topology, const ShardAdmin& cluster) {
-  return cluster.is_connected() && is_listed(cluster.record(), topology);
+bool lists(const Topology& topology, const ShardAdmin& group) {
+  return group.is_connected() && is_listed(group.record(), topology);
 }
 
-// True if an interrupted run has listed a cluster under this number, and no shard has heard from
+// True if an interrupted run has listed a group under this number, and no shard has heard from
 // it.
 bool awaits(const Topology& topology, uint32_t number) {
   return topology.is_live(number) && topology.find(number)->revision == 0;
 }
 
-void list_cluster(Topology& topology, const ShardAdmin& cluster) {
-  list_with_new_grant(topology, cluster.number(), cluster.report().self);
+void list_cluster(Topology& topology, const ShardAdmin& group) {
+  list_with_new_grant(topology, group.number(), group.report().self);
 }
 
-// The clusters that have joined, or those that have not.
-std::vector<ShardAdmin*> select(Clusters& clusters, bool joined) {
+// The groups that have joined, or those that have not.
+std::vector<ShardAdmin*> select(RaftGroups& groups, bool joined) {
   std::vector<ShardAdmin*> selected;
-  for (ShardAdmin& cluster : clusters) {
-    if (has_joined(cluster) == joined) selected.push_back(&cluster);
+  for (ShardAdmin& group : groups) {
+    if (has_joined(group) == joined) selected.push_back(&group);
   }
   return selected;
 }
 
-Result<> sort_by_number(Clusters& clusters) {
-  std::ranges::sort(clusters, {}, &ShardAdmin::number);
-  const auto twin = std::ranges::adjacent_find(clusters, {}, &ShardAdmin::number);
-  if (twin == clusters.end()) return {};
-  if (twin[0].report().self.cluster_id == twin[1].report().self.cluster_id)
-    return twin->error("is given twice; give one address of each cluster");
-  return twin->error(fmt::format(
-      "has the same number as the cluster of {}; give each cluster its own value of the setting "
-      "`shard`",
-      twin[1].nodes().front().to_string()));
+Result<> sort_by_number(RaftGroups& groups) {
+  std::ranges::sort(groups, {}, &ShardAdmin::number);
+  const auto twin = std::ranges::adjacent_find(groups, {}, &ShardAdmin::number);
+  if (twin == groups.end()) return {};
+  if (twin[0].report().self.shard_id == twin[1].report().self.shard_id)
+    return twin->error("is specified twice; specify one address per shard");
+  return twin->error(
+      fmt::format("has the same shard number as the nodes at {}; set `shard` to a different value "
+                  "for each shard",
+                  twin[1].nodes().front().to_string()));
 }
 
 // --- checks --------------------------------------------------------------------------------------
 
-// Fails if the cluster has a user or a library that the shared state of `model` would overwrite.
-Result<> check_nothing_overwritten(ShardAdmin& cluster, ShardAdmin& model) {
+// Fails if the group has a user or a library that the shared state of `model` would overwrite.
+Result<> check_nothing_overwritten(ShardAdmin& group, ShardAdmin& model) {
   for (const bool users : {true, false}) {
     const auto list = users ? std::vector<std::string>{"ACL", "LIST"}
                             : std::vector<std::string>{"FUNCTION", "LIST", "WITHCODE"};
-    const auto theirs = cluster.call(list);
+    const auto theirs = group.call(list);
     const auto ours = model.call(list);
     if (!theirs || !ours) return without_value(theirs ? ours : theirs);
     for (const Reply& one : theirs->elements) {
@@ -79,69 +79,70 @@ Result<> check_nothing_overwritten(ShardAdmin& cluster, ShardAdmin& model) {
         continue;
       const std::string name =
           users ? one.text.substr(0, one.text.find(' ', 5)) : "library " + one.elements.at(1).text;
-      return cluster.error(fmt::format(
-          "has its own {}, and would get the users and libraries of shard {} instead. Make them "
-          "equal, or give --force",
-          name, model.number()));
+      return group.error(
+          fmt::format("defines {}, which would be lost when the users and libraries are copied "
+                      "from shard {}. Make the definitions match, or use --force",
+                      name, model.number()));
     }
   }
   return {};
 }
 
 // A shard with a higher version could neither roll back nor hand its slots off.
-Result<> check_same_version(const ShardAdmin& cluster, const ShardAdmin& model) {
+Result<> check_same_version(const ShardAdmin& group, const ShardAdmin& model) {
   const int64_t version = model.report().cluster_version;
-  if (cluster.report().cluster_version == version) return {};
-  return cluster.error(
-      fmt::format("has cluster version {}, and shard {} has {}. Run raftkv-cli upgrade finish "
-                  "first, or create it with max_cluster_version = {}",
-                  cluster.report().cluster_version, model.number(), version, version));
+  if (group.report().cluster_version == version) return {};
+  return group.error(
+      fmt::format("is at cluster version {}, but shard {} is at version {}. Run 'raftkv-cli "
+                  "upgrade finish' first, or create the new shard with max_cluster_version = {}",
+                  group.report().cluster_version, model.number(), version, version));
 }
 
-Result<> check_empty(const ShardAdmin& cluster) {
-  if (cluster.report().keys == 0) return {};
-  return cluster.error(
-      fmt::format("has {}, and a new shard must be empty. A cluster with data grows as shard 1: by "
-                  "raftkv-cli shards add, and then shards rebalance",
-                  plural(cluster.report().keys, "key")));
+Result<> check_empty(const ShardAdmin& group) {
+  if (group.report().keys == 0) return {};
+  return group.error(
+      fmt::format("contains {}, but a new shard must be empty. To add shards to a cluster that "
+                  "already has data, keep the existing nodes as shard 1 and run 'raftkv-cli shards "
+                  "add', then 'raftkv-cli shards rebalance'",
+                  plural(group.report().keys, "key")));
 }
 
 // --- joining -------------------------------------------------------------------------------------
 
-Result<> join_as(uint32_t number, ShardAdmin& cluster, const Topology& topology,
+Result<> join_as(uint32_t number, ShardAdmin& group, const Topology& topology,
                  uint64_t shared_version) {
-  const auto joined = cluster.call({"RAFT.SHARD", "JOIN", std::to_string(number), topology.encode(),
-                                    std::to_string(shared_version)});
-  return joined ? cluster.refresh() : without_value(joined);
+  const auto joined = group.call({"RAFT.SHARD", "JOIN", std::to_string(number), topology.encode(),
+                                  std::to_string(shared_version)});
+  return joined ? group.refresh() : without_value(joined);
 }
 
 // Returns when all serve, and know the others' leaders.
-Result<> join_all(Clusters& clusters, const Topology& topology, uint64_t shared_version) {
-  for (ShardAdmin& cluster : clusters) {
-    if (has_joined(cluster)) continue;
-    RAFTKV_TRY(join_as(cluster.number(), cluster, topology, shared_version));
+Result<> join_all(RaftGroups& groups, const Topology& topology, uint64_t shared_version) {
+  for (ShardAdmin& group : groups) {
+    if (has_joined(group)) continue;
+    RAFTKV_TRY(join_as(group.number(), group, topology, shared_version));
   }
-  for (ShardAdmin& cluster : clusters) {
-    auto serves = cluster.wait_until(
+  for (ShardAdmin& group : groups) {
+    auto serves = group.wait_until(
         [](const ShardReport& report) { return report.phase == ShardPhase::kServing; },
-        cluster.timeout(),
-        "has joined, but hears nothing from the other shards. All nodes need the same cluster "
-        "secret, and must reach each other's peer ports. It serves once they do");
+        group.timeout(),
+        "has joined, but has no contact with the other shards. It will start serving once all "
+        "nodes use the same cluster secret and can reach each other's peer ports");
     if (!serves) return serves;
   }
   return {};
 }
 
 // The shards share only users that are in the log, and not those of a settings file.
-std::string note_on_other_users(Clusters& clusters, ShardAdmin& model) {
+std::string note_on_other_users(RaftGroups& groups, ShardAdmin& model) {
   const auto ours = model.call({"ACL", "USERS"});
-  for (ShardAdmin& cluster : clusters) {
-    const auto theirs = cluster.call({"ACL", "USERS"});
+  for (ShardAdmin& group : groups) {
+    const auto theirs = group.call({"ACL", "USERS"});
     if (!ours || !theirs || *ours == *theirs) continue;
     return fmt::format(
-        "\nShard {} keeps its own users until the first ACL SETUSER or DELUSER, because shard {} "
-        "takes its users from its settings.",
-        cluster.number(), model.number());
+        "\nACL users were not copied to shard {}: the users of shard {} are defined in its "
+        "configuration. They will be synchronized on the next ACL SETUSER or ACL DELUSER.",
+        group.number(), model.number());
   }
   return "";
 }
@@ -171,7 +172,7 @@ Result<> exchange_addresses(const std::vector<ShardAdmin*>& shards) {
   return {};
 }
 
-// --- what a cluster's data are worth -------------------------------------------------------------
+// --- what a group's data are worth ---------------------------------------------------------------
 
 std::string moment_text(int64_t unix_ms) {
   const std::time_t seconds = unix_ms / 1000;
@@ -180,266 +181,271 @@ std::string moment_text(int64_t unix_ms) {
   return fmt::format("{:%F %T %z}", local);
 }
 
-// Adds each group of the slots that the cluster gets: to which moment they go back.
-void describe_data(const ShardAdmin& cluster, const SlotMap& planned, JoinReport& report) {
-  const ShardRecord& record = cluster.record();
-  const SlotCoverage coverage = coverage_of(record, cluster.number(), planned);
-  SlotSet rest = planned.slots_of(cluster.number());
-  report.text += fmt::format("Shard {} gets {}.\n", cluster.number(), plural(rest.size(), "slot"));
+// Reports each set of slots that the group gets, and the time to which it goes back.
+void describe_data(const ShardAdmin& group, const SlotMap& planned, JoinReport& report) {
+  const ShardRecord& record = group.record();
+  const SlotCoverage coverage = coverage_of(record, group.number(), planned);
+  SlotSet rest = planned.slots_of(group.number());
+  report.text +=
+      fmt::format("Shard {} is assigned {}.\n", group.number(), plural(rest.size(), "slot"));
   const auto describe = [&](const SlotSet& slots, std::string_view data, std::string_view text,
                             int64_t unix_ms = 0) {
     const SlotSet own = slots & rest;
     if (own.empty()) return;
     report.text += fmt::format("  {}: {}\n", own.text(), text);
-    report.fates.push_back({cluster.number(), own, data, unix_ms});
+    report.fates.push_back({group.number(), own, data, unix_ms});
     rest = rest - own;
   };
-  describe(coverage.missing, "none", "not in its data; all their keys are lost");
+  describe(coverage.missing, "none", "no data for these slots; all their keys are lost");
   // These keys stay, because they may be the only copy.
   describe(coverage.partial, "partial",
-           "its data are from the middle of their move; keys may be missing or outdated, and a "
-           "large value may lack its end and its TTL");
+           "captured in the middle of a slot move; keys may be missing or stale, and large values "
+           "may be truncated and have no TTL");
   for (const auto& [slots, unix_ms] : record.restored)
-    describe(slots, "earlier", "back to " + moment_text(unix_ms), unix_ms);
+    describe(slots, "earlier", "rolled back to " + moment_text(unix_ms), unix_ms);
   if (record.replaced)
     describe(rest, "earlier",
-             "back to before these nodes were replaced; all writes since then are lost");
+             "rolled back to the time when these nodes were replaced; all later writes are lost");
   describe(rest, "earlier",
-           record.data_time_ms != 0 ? "back to " + moment_text(record.data_time_ms)
-                                    : "back to the last log entry of its surviving node",
+           record.data_time_ms != 0 ? "rolled back to " + moment_text(record.data_time_ms)
+                                    : "rolled back to the last log entry on the surviving node",
            record.data_time_ms);
 }
 
 // --- create --------------------------------------------------------------------------------------
 
-Result<SlotMap> equal_shares(Clusters& clusters, bool force) {
+Result<SlotMap> equal_shares(RaftGroups& groups, bool force) {
   SlotMap slots;
-  for (size_t i = 0; i < clusters.size(); ++i) {
-    Result<> may = check_empty(clusters[i]);
-    if (may && i != 0 && !force) may = check_nothing_overwritten(clusters[i], clusters[0]);
+  for (size_t i = 0; i < groups.size(); ++i) {
+    Result<> may = check_empty(groups[i]);
+    if (may && i != 0 && !force) may = check_nothing_overwritten(groups[i], groups[0]);
     if (!may) return std::unexpected(may.error());
-    const auto begin = [&](size_t n) { return kSlotCount * n / clusters.size(); };
+    const auto begin = [&](size_t n) { return kSlotCount * n / groups.size(); };
     const SlotRange share{static_cast<uint16_t>(begin(i)), static_cast<uint16_t>(begin(i + 1) - 1)};
-    slots.assign(SlotSet(share), {.shard = clusters[i].number(), .epoch = 1});
+    slots.assign(SlotSet(share), {.shard = groups[i].number(), .epoch = 1});
   }
   return slots;
 }
 
 // A shard has the keys of a slot only if its own map names it, so no other claim counts.
-Result<SlotMap> restored_slots(const Clusters& clusters) {
-  const ShardAdmin& first = *std::ranges::find_if(clusters, is_restored);
+Result<SlotMap> restored_slots(const RaftGroups& groups) {
+  const ShardAdmin& first = *std::ranges::find_if(groups, is_restored);
   SlotMap slots;
-  for (const ShardAdmin& cluster : clusters) {
-    if (!is_restored(cluster)) {
-      RAFTKV_TRY(check_empty(cluster));
+  for (const ShardAdmin& group : groups) {
+    if (!is_restored(group)) {
+      RAFTKV_TRY(check_empty(group));
       continue;
     }
-    const Topology& topology = cluster.record().topology;
-    if (topology.deployment != first.record().topology.deployment) {
-      return cluster.error(
-          fmt::format("was restored from another deployment than shard {}", first.number()));
+    const Topology& topology = group.record().topology;
+    if (topology.cluster_id != first.record().topology.cluster_id) {
+      return group.error(
+          fmt::format("was restored from a different cluster than shard {}", first.number()));
     }
     SlotMap own = topology.slots;
-    own.assign(SlotSet::all() - cluster.record().owned(), {});
+    own.assign(SlotSet::all() - group.record().owned(), {});
     for (const auto& [range, owner] : own.ranges()) {
       const SlotSet overlap = SlotSet(range) & slots.slots_at(owner.epoch);
       if (owner.shard == 0 || overlap.empty()) continue;
-      return cluster.error(
-          fmt::format("and another shard both own the slots {}; restore all shards from one backup",
-                      slots_text(overlap)));
+      return group.error(fmt::format(
+          "owns slots {}, but so does another shard; restore all shards from the same backup",
+          slots_text(overlap)));
     }
     slots.merge(own);
   }
   if (const SlotSet gap = slots.slots_of(0); !gap.empty()) {
-    return std::unexpected(fmt::format(
-        "none of these shards has the slots {}. Give all shards, restored to the same time",
-        slots_text(gap)));
+    return std::unexpected(
+        fmt::format("none of these shards owns slots {}. Specify all shards, and make sure that "
+                    "they were restored to the same point in time",
+                    slots_text(gap)));
   }
   return slots;
 }
 
-Result<JoinReport> make_ordinary(ShardAdmin& cluster, JoinOptions options) {
-  if (cluster.report().phase == ShardPhase::kSingle)
-    return JoinReport{"The cluster serves all slots."};
-  if (!is_restored(cluster)) return cluster.error("needs other shards: give an address of each");
-  if (!cluster.record().importing.empty()) {
-    return cluster.error(
-        "has a part of the keys of another shard. Export it, and restore that file: it has only "
-        "the shard's own keys");
+Result<JoinReport> make_ordinary(ShardAdmin& group, JoinOptions options) {
+  if (group.report().phase == ShardPhase::kSingle)
+    return JoinReport{"The cluster already serves all slots."};
+  if (!is_restored(group))
+    return group.error("cannot form a cluster on its own; specify one address per shard");
+  if (!group.record().importing.empty()) {
+    return group.error(
+        "contains partially imported keys from another shard. Export this shard and restore from "
+        "the exported file, which contains only the shard's own keys");
   }
-  const SlotSet lacking = SlotSet::all() - cluster.record().owned();
+  const SlotSet lacking = SlotSet::all() - group.record().owned();
   if (!options.force && !lacking.empty()) {
-    return cluster.error(fmt::format(
-        "lacks the keys of the slots {}. Give an address of each restored shard; or --force, to "
-        "make this one an ordinary cluster for good",
-        slots_text(lacking)));
+    return group.error(
+        fmt::format("does not have the keys for slots {}. Specify one address per restored shard, "
+                    "or use --force to permanently turn this shard into a single-shard cluster",
+                    slots_text(lacking)));
   }
-  Topology topology{.deployment = random_id(kDeploymentIdDigits)};
-  topology.shards[1] = cluster.report().self;
+  Topology topology{.cluster_id = random_id(kClusterIdDigits)};
+  topology.shards[1] = group.report().self;
   topology.slots.assign(SlotSet::all(), {.shard = 1, .epoch = 1});
   JoinReport report;
   SlotMap planned;
-  planned.assign(SlotSet::all(), {.shard = cluster.number()});
-  describe_data(cluster, planned, report);
-  if (!options.dry_run) RAFTKV_TRY(join_as(1, cluster, topology, 0));
+  planned.assign(SlotSet::all(), {.shard = group.number()});
+  describe_data(group, planned, report);
+  if (!options.dry_run) RAFTKV_TRY(join_as(1, group, topology, 0));
   report.text += fmt::format(
-      "The restored shard {}. Slots whose keys it lacks: {}.",
-      options.dry_run ? "would become an ordinary cluster" : "is an ordinary cluster now",
+      "The restored shard {}. Slots with missing keys: {}.",
+      options.dry_run ? "would become a single-shard cluster" : "is now a single-shard cluster",
       slots_text(lacking));
   return report;
 }
 
-// A new deployment id keeps restored shards apart from their originals, which may still run.
-Result<JoinReport> found_deployment(Clusters& clusters, JoinOptions options) {
-  if (clusters[0].number() != 1) {
-    return std::unexpected("shard 1 is missing: one of the clusters needs the setting shard = 1");
+// A new cluster ID keeps restored shards apart from their originals, which may still run.
+Result<JoinReport> found_cluster(RaftGroups& groups, JoinOptions options) {
+  if (groups[0].number() != 1) {
+    return std::unexpected("shard 1 is missing: one of the shards must have the setting shard = 1");
   }
-  const bool restores = std::ranges::any_of(clusters, is_restored);
+  const bool restores = std::ranges::any_of(groups, is_restored);
   // The others get its users, libraries and settings.
-  ShardAdmin& source = *std::ranges::max_element(clusters, {}, [](const ShardAdmin& cluster) {
-    return is_restored(cluster) ? cluster.record().shared_version + 1 : 0;
+  ShardAdmin& source = *std::ranges::max_element(groups, {}, [](const ShardAdmin& group) {
+    return is_restored(group) ? group.record().shared_version + 1 : 0;
   });
   const auto slots =
-      RAFTKV_TRY(restores ? restored_slots(clusters) : equal_shares(clusters, options.force));
-  Topology topology{.deployment = random_id(kDeploymentIdDigits), .slots = slots};
+      RAFTKV_TRY(restores ? restored_slots(groups) : equal_shares(groups, options.force));
+  Topology topology{.cluster_id = random_id(kClusterIdDigits), .slots = slots};
   JoinReport report;
-  for (ShardAdmin& cluster : clusters) {
-    RAFTKV_TRY(check_compatible(cluster, source));
-    RAFTKV_TRY(check_same_version(cluster, source));
-    list_cluster(topology, cluster);
-    if (restores) describe_data(cluster, slots, report);
+  for (ShardAdmin& group : groups) {
+    RAFTKV_TRY(check_compatible(group, source));
+    RAFTKV_TRY(check_same_version(group, source));
+    list_cluster(topology, group);
+    if (restores) describe_data(group, slots, report);
   }
-  report.text += fmt::format("The deployment {} {} shards.", options.dry_run ? "would have" : "has",
-                             clusters.size());
+  report.text += fmt::format("The cluster {} {} shards.", options.dry_run ? "would have" : "has",
+                             groups.size());
   if (options.dry_run) return report;
   RAFTKV_TRY(join_as(source.number(), source, topology, 0));
-  RAFTKV_TRY(join_all(clusters, topology, source.record().shared_version));
-  report.text += note_on_other_users(clusters, source);
+  RAFTKV_TRY(join_all(groups, topology, source.record().shared_version));
+  report.text += note_on_other_users(groups, source);
   return report;
 }
 
-// The first run may have used the grants of the clusters that have not joined, so they get new
+// The first run may have used the grants of the groups that have not joined, so they get new
 // ones.
-Result<JoinReport> complete_deployment(Clusters& clusters, JoinOptions options) {
-  const std::vector<ShardAdmin*> joined = select(clusters, true);
-  const std::vector<ShardAdmin*> candidates = select(clusters, false);
+Result<JoinReport> complete_cluster(RaftGroups& groups, JoinOptions options) {
+  const std::vector<ShardAdmin*> joined = select(groups, true);
+  const std::vector<ShardAdmin*> candidates = select(groups, false);
   Topology topology = joined.front()->record().topology;
   for (const ShardAdmin* shard : joined) {
-    if (shard->record().topology.deployment == topology.deployment)
+    if (shard->record().topology.cluster_id == topology.cluster_id)
       topology.merge(shard->record().topology);
   }
-  for (const ShardAdmin& cluster : clusters) {
-    const bool expected =
-        awaits(topology, cluster.number()) &&
-        topology.find(cluster.number())->cluster_id == cluster.report().self.cluster_id;
-    if (has_joined(cluster) ? lists(topology, cluster) : expected) continue;
-    return cluster.error(fmt::format(
-        "is not in the deployment that shard {} has joined. raftkv-cli shards add adds an empty "
-        "cluster, and shards replace one that stands for a lost shard",
+  for (const ShardAdmin& group : groups) {
+    const bool expected = awaits(topology, group.number()) &&
+                          topology.find(group.number())->shard_id == group.report().self.shard_id;
+    if (has_joined(group) ? lists(topology, group) : expected) continue;
+    return group.error(fmt::format(
+        "is not part of the cluster that shard {} has joined. Use 'raftkv-cli shards add' to add "
+        "an empty shard, or 'raftkv-cli shards replace' to replace a lost shard",
         joined.front()->number()));
   }
   const size_t count = topology.live_shards().size();
-  if (!candidates.empty() && clusters.size() != count)
+  if (!candidates.empty() && groups.size() != count)
     return std::unexpected(
-        fmt::format("the deployment has {} shards; give an address of each", count));
+        fmt::format("the cluster has {} shards; specify one address per shard", count));
   if (!options.dry_run) RAFTKV_TRY(exchange_addresses(joined));
   for (const ShardAdmin* candidate : candidates) list_cluster(topology, *candidate);
   RAFTKV_TRY(verify_grants(topology, candidates, joined));
   if (options.dry_run)
-    return JoinReport{fmt::format("The deployment would have {} shards.", count)};
+    return JoinReport{fmt::format("The cluster would have {}.", plural(count, "shard"))};
   if (!candidates.empty()) RAFTKV_TRY(commit_grants(topology, candidates, joined));
   const ReplacementPlan plan = make_plan(topology, joined, candidates);
-  RAFTKV_TRY(join_all(clusters, plan.topology, plan.shared_version));
-  return JoinReport{fmt::format("The deployment has {} shards.{}", count,
-                                note_on_other_users(clusters, *joined.front()))};
+  RAFTKV_TRY(join_all(groups, plan.topology, plan.shared_version));
+  return JoinReport{fmt::format("The cluster has {}.{}", plural(count, "shard"),
+                                note_on_other_users(groups, *joined.front()))};
 }
 
 // --- add -----------------------------------------------------------------------------------------
 
-// For a cluster that has the keys or the number of its past.
-std::string advice_to_start_empty(const ShardAdmin& cluster) {
+// For a group that has the keys or the number of its past.
+std::string advice_to_start_empty(const ShardAdmin& group) {
   std::string text =
-      "To add it as a new shard, stop its nodes, run raftkv-server --set_data_aside with the "
-      "settings of each, start them with a free number as `shard` and without import_rdb, and "
-      "repeat this command";
-  if (cluster.report().keys == 0) return text;
+      "To add it as a new shard, stop its nodes and run 'raftkv-server --set_data_aside' with each "
+      "node's configuration. Then set `shard` to an unused number, remove import_rdb, restart the "
+      "nodes, and rerun this command";
+  if (group.report().keys == 0) return text;
   return fmt::format(
-      "{0}. If its keys matter, first run raftkv-cli export --nodes {1} --node {1} --shard {2} "
-      "--out FILE, and later raftkv-cli import FILE",
-      text, cluster.nodes().front().to_string(), cluster.number());
+      "{0}. To keep its keys, export them first with 'raftkv-cli export --nodes {1} --node {1} "
+      "--shard {2} --out FILE', and load them afterwards with 'raftkv-cli import FILE'",
+      text, group.nodes().front().to_string(), group.number());
 }
 
 // The value has warnings for the user.
-Result<std::string> check_new_shard(ShardAdmin& cluster, ShardAdmin& first,
-                                    const Topology& topology, bool force) {
+Result<std::string> check_new_shard(ShardAdmin& group, ShardAdmin& first, const Topology& topology,
+                                    bool force) {
   const bool is_taken =
-      topology.is_live(cluster.number()) &&
-      (!awaits(topology, cluster.number()) || !topology.slots.slots_of(cluster.number()).empty());
-  const std::string replace = fmt::format("run raftkv-cli shards replace {} --dry_run",
-                                          cluster.nodes().front().to_string());
-  if (is_taken && is_restored(cluster)) {
-    return cluster.error(fmt::format(
-        "was {}, and has a number that is taken. If it is to stand for that shard, {}. {}",
-        cluster.record().replaced ? "replaced" : "restored", replace,
-        advice_to_start_empty(cluster)));
+      topology.is_live(group.number()) &&
+      (!awaits(topology, group.number()) || !topology.slots.slots_of(group.number()).empty());
+  const std::string replace = fmt::format("run 'raftkv-cli shards replace {} --dry_run'",
+                                          group.nodes().front().to_string());
+  if (is_taken && is_restored(group)) {
+    return group.error(fmt::format(
+        "was {}, and its shard number is already in use. To use it as a replacement for the "
+        "existing shard, {}. {}",
+        group.record().replaced ? "replaced" : "restored", replace, advice_to_start_empty(group)));
   }
-  if (cluster.number() == 1)
-    return cluster.error("needs a number of its own: start it with the setting shard = 2 or more");
-  if (has_joined(cluster)) {
-    return cluster.error(
-        fmt::format("belongs to another deployment. Check the address; or take it out of that one "
-                    "first: raftkv-cli shards remove {} --nodes {}",
-                    cluster.number(), cluster.nodes().front().to_string()));
+  if (group.number() == 1) {
+    return group.error(
+        "needs its own shard number; restart its nodes with `shard` set to an unused number. To "
+        "see which numbers are in use, run 'raftkv-cli shards'");
+  }
+  if (has_joined(group)) {
+    return group.error(
+        fmt::format("belongs to a different cluster. Check the address, or first remove the shard "
+                    "from that cluster with 'raftkv-cli shards remove {} --nodes {}'",
+                    group.number(), group.nodes().front().to_string()));
   }
   if (is_taken) {
-    return cluster.error(
-        "has a number that is taken. Change its setting `shard`; or, if that shard is lost, " +
+    return group.error(
+        "has a shard number that is already in use. Change its `shard` setting. If the existing "
+        "shard is lost and you want to replace it, " +
         replace);
   }
-  if (cluster.report().keys != 0) {
-    return cluster.error(fmt::format("has {}, and a new shard must be empty. {}",
-                                     plural(cluster.report().keys, "key"),
-                                     advice_to_start_empty(cluster)));
+  if (group.report().keys != 0) {
+    return group.error(fmt::format("contains {}, but a new shard must be empty. {}",
+                                   plural(group.report().keys, "key"),
+                                   advice_to_start_empty(group)));
   }
-  RAFTKV_TRY(check_compatible(cluster, first));
-  RAFTKV_TRY(check_same_version(cluster, first));
-  if (!force && cluster.record().number == 0) RAFTKV_TRY(check_nothing_overwritten(cluster, first));
+  RAFTKV_TRY(check_compatible(group, first));
+  RAFTKV_TRY(check_same_version(group, first));
+  if (!force && group.record().number == 0) RAFTKV_TRY(check_nothing_overwritten(group, first));
   return first.record().is_alone() ? check_programs_ready(first, force) : "";
 }
 
-// Returns the topology that lists the cluster.
-Result<Topology> grant_number(ShardAdmin& cluster, ShardAdmin& first, Topology topology) {
-  if (!lists(topology, first) ||
-      first.record().self().cluster_id != first.report().self.cluster_id) {
-    topology = {.deployment = random_id(kDeploymentIdDigits)};
+// Returns the topology that lists the group.
+Result<Topology> grant_number(ShardAdmin& group, ShardAdmin& first, Topology topology) {
+  if (!lists(topology, first) || first.record().self().shard_id != first.report().self.shard_id) {
+    topology = {.cluster_id = random_id(kClusterIdDigits)};
     list_cluster(topology, first);
     topology.slots.assign(SlotSet::all(), {.shard = 1, .epoch = 1});
     RAFTKV_TRY(join_as(1, first, topology, 0));
   }
   // While it was alone, it has not recorded changes of its members.
   topology.shards.at(1).nodes = first.report().self.nodes;
-  list_cluster(topology, cluster);
+  list_cluster(topology, group);
   // The other shards hear of the grant from shard 1, which refuses a number that is taken
   // meanwhile.
-  RAFTKV_TRY(commit_grants(topology, std::vector{&cluster}, std::vector{&first}));
+  RAFTKV_TRY(commit_grants(topology, std::vector{&group}, std::vector{&first}));
   return topology;
 }
 
 // --- replace -------------------------------------------------------------------------------------
 
 // Only the other shards know which slots a lost one had, so all of them must answer.
-Result<std::vector<ShardAdmin*>> find_survivors(DeploymentAdmin& deployment,
+Result<std::vector<ShardAdmin*>> find_survivors(ClusterAdmin& cluster,
                                                 const std::vector<ShardAdmin*>& candidates) {
   std::vector<ShardAdmin*> survivors;
-  for (auto& [number, shard] : deployment.shards()) {
-    const bool runs = shard && has_joined(*shard) && lists(deployment.topology(), *shard);
+  for (auto& [number, shard] : cluster.shards()) {
+    const bool runs = shard && has_joined(*shard) && lists(cluster.topology(), *shard);
     if (std::ranges::count(candidates, number, &ShardAdmin::number) != 0) {
       // The survivors would refuse, too, but only after waiting for its silence.
-      if (runs) return shard->error("still serves. To replace it anyway, stop its nodes first");
+      if (runs) return shard->error("is still serving. To replace it anyway, stop its nodes first");
     } else if (!runs) {
-      return std::unexpected(
-          (shard ? shard->error("does not serve").error() : shard.error()).text +
-          ". All other shards must answer; if that one is lost, too, replace both at once");
+      return std::unexpected((shard ? shard->error("is not serving").error() : shard.error()).text +
+                             ". All other shards must be reachable; if this shard is also lost, "
+                             "replace both in one command");
     } else {
       survivors.push_back(&*shard);
     }
@@ -448,90 +454,94 @@ Result<std::vector<ShardAdmin*>> find_survivors(DeploymentAdmin& deployment,
                           [](const ShardAdmin* one) { return one->record().shared_version != 0; }))
     return survivors;
   return std::unexpected(
-      "no other shard serves. Give --nodes an address of one. If all were lost, restore all, and "
-      "run raftkv-cli shards create");
+      "no other shard is serving. Point --nodes at a surviving shard. If all shards were lost, "
+      "restore them all and run 'raftkv-cli shards create'");
 }
 
-Result<> check_newest_states(const ShardAdmin& cluster, const SlotMap& planned) {
-  const SlotSet unsearched = coverage_of(cluster.record(), cluster.number(), planned).unsearched;
+Result<> check_newest_states(const ShardAdmin& group, const SlotMap& planned) {
+  const SlotSet unsearched = coverage_of(group.record(), group.number(), planned).unsearched;
   if (unsearched.empty()) return {};
-  return cluster.error(fmt::format(
-      "has data from before the shard got the slots {}. The archive of their former owner may have "
-      "their keys. Stop these nodes, delete their data directories, and start them from the file "
-      "of raftkv-cli restore LOCATION --shard {} --slots {} --out FILE. Or give --force, to do "
-      "without those keys",
-      slots_text(unsearched), cluster.number(), planned.slots_of(cluster.number()).text()));
+  return group.error(fmt::format(
+      "was restored to a point in time before it received slots {}. The keys in those slots may be "
+      "in the previous owner's archive. To recover them, run 'raftkv-cli restore LOCATION --shard "
+      "{} --slots {} --out FILE'. Then stop these nodes, delete their data directories, and start "
+      "them from that file. To continue without those keys, use --force",
+      slots_text(unsearched), group.number(), planned.slots_of(group.number()).text()));
 }
 
-Result<> check_replacement(ShardAdmin& cluster, const Topology& topology, ShardAdmin& survivor) {
-  if (!topology.is_live(cluster.number()))
-    return cluster.error("has a number that the deployment lacks; raftkv-cli shards add adds it");
-  // Slots that were restored from a backup of the time before any shards name no deployment.
-  if (const std::string& own = cluster.record().topology.deployment;
-      is_restored(cluster) && !own.empty() && own != topology.deployment)
-    return cluster.error("belongs to another deployment");
-  if (!is_restored(cluster) && cluster.report().keys != 0) {
-    return cluster.error(
-        "has keys, but was not restored from a shard. If its backup is older than the shards, stop "
-        "it: it must not serve their slots. Replace the shard by an empty cluster, and then run "
-        "raftkv-cli import with the file");
+Result<> check_replacement(ShardAdmin& group, const Topology& topology, ShardAdmin& survivor) {
+  if (!topology.is_live(group.number()))
+    return group.error("is not part of this cluster; add it with 'raftkv-cli shards add'");
+  // Slots that were restored from a backup of the time before any shards have no cluster ID.
+  if (const std::string& own = group.record().topology.cluster_id;
+      is_restored(group) && !own.empty() && own != topology.cluster_id)
+    return group.error("belongs to a different cluster");
+  if (!is_restored(group) && group.report().keys != 0) {
+    return group.error(
+        "contains keys, but was not restored from a shard's backup. If its backup predates "
+        "sharding, stop its nodes so that it does not serve the other shards' slots. Replace the "
+        "lost shard with an empty one, then load the file with 'raftkv-cli import'");
   }
-  return check_compatible(cluster, survivor);
+  return check_compatible(group, survivor);
 }
 
 }  // namespace
 
-Result<JoinReport> create_deployment(Clusters clusters, JoinOptions options) {
-  RAFTKV_TRY(sort_by_number(clusters));
-  if (std::ranges::any_of(clusters, has_joined)) return complete_deployment(clusters, options);
-  return clusters.size() == 1 ? make_ordinary(clusters[0], options)
-                              : found_deployment(clusters, options);
+Result<JoinReport> create_cluster(RaftGroups groups, JoinOptions options) {
+  RAFTKV_TRY(sort_by_number(groups));
+  if (std::ranges::any_of(groups, has_joined)) return complete_cluster(groups, options);
+  return groups.size() == 1 ? make_ordinary(groups[0], options) : found_cluster(groups, options);
 }
 
-Result<JoinReport> add_shard(DeploymentAdmin& deployment, ShardAdmin cluster, JoinOptions options) {
-  const auto found = deployment.serving(1);
+Result<JoinReport> add_shard(ClusterAdmin& cluster, ShardAdmin group, JoinOptions options) {
+  if (!cluster.shards().contains(1)) {
+    return std::unexpected(
+        "could not find shard 1. Point --nodes at a node of the existing cluster, not at the new "
+        "shard");
+  }
+  const auto found = cluster.serving(1);
   if (!found)
-    return std::unexpected(found.error().text + ". Give --nodes an address of the deployment");
+    return std::unexpected(found.error().text +
+                           ". Point --nodes at a node of the existing cluster");
   ShardAdmin& first = **found;
-  const uint32_t number = cluster.number();
-  Topology topology = deployment.topology();
-  const bool repeats = has_joined(cluster) && lists(topology, cluster);
+  const uint32_t number = group.number();
+  Topology topology = cluster.topology();
+  const bool repeats = has_joined(group) && lists(topology, group);
   const auto warnings =
-      RAFTKV_TRY(repeats ? "" : check_new_shard(cluster, first, topology, options.force));
+      RAFTKV_TRY(repeats ? "" : check_new_shard(group, first, topology, options.force));
   if (options.dry_run)
     return JoinReport{fmt::format("{}Shard {} {}.", warnings, number,
-                                  repeats ? "has joined already" : "would be added")};
+                                  repeats ? "has already joined" : "would be added")};
   if (repeats) {
-    RAFTKV_TRY(exchange_addresses({&first, &cluster}));
+    RAFTKV_TRY(exchange_addresses({&first, &group}));
   } else {
-    topology = RAFTKV_TRY(grant_number(cluster, first, std::move(topology)));
+    topology = RAFTKV_TRY(grant_number(group, first, std::move(topology)));
   }
-  Clusters joining;
-  joining.push_back(std::move(cluster));
+  RaftGroups joining;
+  joining.push_back(std::move(group));
   if (auto all = join_all(joining, topology, first.record().shared_version); !all) {
     return std::unexpected(fmt::format(
-        "{}. The shard is listed, so changes of users wait for it: repeat this command, or run "
-        "raftkv-cli shards remove {} --force",
+        "{}. The shard is already registered, so ACL changes will block until it is available. "
+        "Rerun this command, or remove the shard with 'raftkv-cli shards remove {} --force'",
         all.error().text, number));
   }
   const size_t slots = topology.slots.slots_of(number).size();
-  return JoinReport{fmt::format("{}Shard {} serves, and has {} slots.{}{}", warnings, number, slots,
-                                slots == 0 ? " Next: raftkv-cli shards rebalance" : "",
-                                note_on_other_users(joining, first))};
+  return JoinReport{fmt::format(
+      "{}Shard {} is serving and owns {}.{}{}", warnings, number, plural(slots, "slot"),
+      slots == 0 ? " Next: raftkv-cli shards rebalance" : "", note_on_other_users(joining, first))};
 }
 
-Result<JoinReport> replace_shards(DeploymentAdmin& deployment, Clusters clusters,
-                                  JoinOptions options) {
-  RAFTKV_TRY(sort_by_number(clusters));
-  Topology granted = deployment.topology();
-  for (const ShardAdmin* joined : select(clusters, true)) {
+Result<JoinReport> replace_shards(ClusterAdmin& cluster, RaftGroups groups, JoinOptions options) {
+  RAFTKV_TRY(sort_by_number(groups));
+  Topology granted = cluster.topology();
+  for (const ShardAdmin* joined : select(groups, true)) {
     if (lists(granted, *joined)) continue;
     return joined->error(
-        "belongs to another deployment, or has yet to hear that it was replaced; check that it "
-        "reaches the peer ports of the other shards");
+        "belongs to a different cluster, or has not yet learned that it was replaced; check that "
+        "it can reach the peer ports of the other shards");
   }
-  const std::vector<ShardAdmin*> candidates = select(clusters, false);
-  const auto survivors = RAFTKV_TRY(find_survivors(deployment, candidates));
+  const std::vector<ShardAdmin*> candidates = select(groups, false);
+  const auto survivors = RAFTKV_TRY(find_survivors(cluster, candidates));
   for (ShardAdmin* candidate : candidates) {
     RAFTKV_TRY(check_replacement(*candidate, granted, *survivors.front()));
     list_cluster(granted, *candidate);
@@ -550,13 +560,14 @@ Result<JoinReport> replace_shards(DeploymentAdmin& deployment, Clusters clusters
   for (const ShardAdmin* candidate : candidates)
     describe_data(*candidate, plan.topology.slots, report);
   if (candidates.empty())
-    report.text = "These clusters have joined already, so nothing is replaced.\n";
+    report.text = "These shards have already joined, so there is nothing to replace.\n";
   if (options.dry_run) return JoinReport{report.text + "Nothing was changed.", report.fates};
-  RAFTKV_TRY(join_all(clusters, plan.topology, plan.shared_version));
+  RAFTKV_TRY(join_all(groups, plan.topology, plan.shared_version));
   report.text +=
-      "All shards serve. Keep the old nodes stopped: one that reaches no other shard would "
-      "still serve its clients. Next: raftkv-cli backup" +
-      note_on_other_users(clusters, *survivors.front());
+      "All shards are serving. Do not restart the old nodes: if they cannot reach another shard, "
+      "they will not know that they were replaced and will keep serving clients. Next: raftkv-cli "
+      "backup" +
+      note_on_other_users(groups, *survivors.front());
   return report;
 }
 

@@ -1,4 +1,4 @@
-// Makes clusters the shards of a deployment. Each function checks all that it can before its first
+// Makes Raft groups the shards of a cluster. Each function checks all that it can before its first
 // change, can be repeated after any failure, and returns when the shards serve.
 #pragma once
 
@@ -29,13 +29,13 @@ struct JoinReport {
   std::vector<SlotFate> fates{};
 };
 
-// Joins empty clusters with equal shares of the slots, or restored shards with their own slots.
+// Joins empty groups with equal shares of the slots, or restored shards with their own slots.
 // Shards that have joined already learn each other's present addresses.
-Result<JoinReport> create_deployment(std::vector<ShardAdmin> clusters, JoinOptions options);
+Result<JoinReport> create_cluster(std::vector<ShardAdmin> groups, JoinOptions options);
 // The new shard gets no slot.
-Result<JoinReport> add_shard(DeploymentAdmin& deployment, ShardAdmin cluster, JoinOptions options);
-// Gives the numbers and slots of lost shards to restored or empty clusters.
-Result<JoinReport> replace_shards(DeploymentAdmin& deployment, std::vector<ShardAdmin> clusters,
+Result<JoinReport> add_shard(ClusterAdmin& cluster, ShardAdmin group, JoinOptions options);
+// Gives the numbers and slots of lost shards to restored or empty groups.
+Result<JoinReport> replace_shards(ClusterAdmin& cluster, std::vector<ShardAdmin> groups,
                                   JoinOptions options);
 
 }  // namespace raftkv::client

@@ -73,7 +73,8 @@ Result<size_t> SlotCopier::apply_some() {
   std::string_view rest = input_;
   for (resp::ParseStatus status; (status = parser_.parse(rest)) != resp::ParseStatus::kNeedMore;) {
     if (status != resp::ParseStatus::kRequest)
-      return std::unexpected("the source's writes can't be read: " + parser_.error());
+      return std::unexpected("could not parse the write stream from the source shard: " +
+                             parser_.error());
     RAFTKV_TRY(apply(parser_.args()));
     rest.remove_prefix(parser_.consumed());
   }
@@ -86,7 +87,8 @@ Result<> SlotCopier::apply(Words command) {
   if (name == mover_frame::kOffset || name == "SELECT") {
     const bool read = command.size() == 2 && (name == "SELECT" ? parse_number(command[1], database_)
                                                                : parse_number(command[1], offset_));
-    return read ? Result<>() : std::unexpected("the source's writes can't be read");
+    return read ? Result<>()
+                : std::unexpected("could not parse the write stream from the source shard");
   }
   // A short command, such as SUNIONSTORE, may have made a value that is too large for one batch.
   if (name == "SET" && command.size() >= 3 && command[2].size() > kSliceBytes) {
@@ -96,7 +98,9 @@ Result<> SlotCopier::apply(Words command) {
     write_key(key);
   } else if (name == "RESTORE" && command.size() >= 4 && command[3].size() > kSliceBytes) {
     const auto value = storage::restore_value(command[3]);
-    if (!value) return std::unexpected("the source's writes can't be read: " + value.error().text);
+    if (!value)
+      return std::unexpected("could not parse the write stream from the source shard: " +
+                             value.error().text);
     // Its TTL follows as a command of its own.
     write_key({.database = database_,
                .name = command[1],

@@ -28,7 +28,7 @@ Result<> SlotLink::start(const Address& leader, const SlotSet& slots,
       [this, leader, connection = *std::move(connection)](const std::stop_token& stop) mutable {
         const Result<> ended = receive_frames(connection, stop);
         const std::lock_guard lock(mutex_);
-        end_ = fmt::format("the link to {} has ended: {}", leader.to_string(), ended.error().text);
+        end_ = fmt::format("lost the connection to {}: {}", leader.to_string(), ended.error().text);
         snapshot_.close();
         writes_.close();
       });
@@ -54,9 +54,10 @@ Result<> SlotLink::receive_frames(Connection& connection, const std::stop_token&
       RAFTKV_TRY(*frame ? on_frame(**frame) : without_value(*frame));
     }
     if (!waited) return waited;
-    if (Clock::now() - heard_at > kSlotLinkSilenceMax) return std::unexpected("it is silent");
+    if (Clock::now() - heard_at > kSlotLinkSilenceMax)
+      return std::unexpected("the node is unresponsive");
   }
-  return std::unexpected("it was closed");
+  return std::unexpected("the connection was closed");
 }
 
 Result<> SlotLink::on_frame(const Reply& frame) {

@@ -104,11 +104,11 @@ std::vector<size_t> BatchWriter::take_refused() {
 
 Result<> BatchWriter::status() const {
   const std::lock_guard lock(mutex_);
-  if (stop_.stop_requested()) return std::unexpected("stopped, because another shard has failed");
+  if (stop_.stop_requested()) return std::unexpected("stopped because another shard failed");
   if (!error_) return {};
   return std::unexpected(
-      fmt::format("the cluster has not taken a batch: {}{}", *error_,
-                  error_->starts_with("OOM ") ? " (raise maxmemory of the nodes)" : ""));
+      fmt::format("could not commit a batch of writes: {}{}", *error_,
+                  error_->starts_with("OOM ") ? " (increase maxmemory on the nodes)" : ""));
 }
 
 bool BatchWriter::may_have_hit_a_limit() const {

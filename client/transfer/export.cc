@@ -36,7 +36,7 @@ constexpr std::string_view kSnapshotGoneCode = "NOSNAPSHOT";
 using Failure = std::unexpected<Error>;
 
 Failure disk_failure(const char* what, const std::string& path) {
-  return Failure(fmt::format("cannot {} {}: {}", what, path, std::strerror(errno)));
+  return Failure(fmt::format("could not {} {}: {}", what, path, std::strerror(errno)));
 }
 
 // The new file, under a temporary name until commit().
@@ -77,7 +77,7 @@ class AtomicFile {
     if (::fsync(fd_) != 0) return disk_failure("sync", temp_path_);
     const bool renamed = replace ? ::rename(temp_path_.c_str(), path_.c_str()) == 0
                                  : storage::rename_new(temp_path_, path_);
-    if (!renamed) return disk_failure("name", path_);
+    if (!renamed) return disk_failure("rename the temporary file to", path_);
     renamed_ = true;
     const std::string folder = fs::path(path_).parent_path();
     const int directory = ::open(folder.empty() ? "." : folder.c_str(), O_RDONLY | O_CLOEXEC);
@@ -106,7 +106,7 @@ void record_stream(const storage::RdbReader& reader, ExportOutcome& outcome) {
 // Reads the whole file, which checks it, and records its statistics in `outcome`.
 Result<> verify(const std::string& path, ExportOutcome& outcome) {
   const auto damaged = [](const std::string& why) {
-    return Failure("what came is damaged: " + why);
+    return Failure("the downloaded snapshot is corrupt: " + why);
   };
   auto source = storage::RdbFile::open(path);
   if (!source) return damaged(source.error().text);
@@ -136,10 +136,11 @@ Result<> verify(const std::string& path, ExportOutcome& outcome) {
 // through a descriptor that stays open.
 Result<> convert_for_valkey(AtomicFile& file, ExportOutcome& outcome) {
   if (outcome.released_streams.count != 0) {
-    return Failure(fmt::format(
-        "Valkey can't load pending entries that XNACK has released, which are in {}. XPENDING "
-        "shows them without a consumer: XCLAIM or XACK them, and export again",
-        outcome.released_streams.text()));
+    return Failure(
+        fmt::format("found pending entries released by XNACK in {}. Valkey cannot load these "
+                    "entries. XPENDING shows them with no consumer; claim them with XCLAIM or "
+                    "acknowledge them with XACK, then export again",
+                    outcome.released_streams.text()));
   }
   auto snapshot = storage::RdbFile::open(file.temp_path());
   if (!snapshot) return Failure(snapshot.error().text);
@@ -218,7 +219,8 @@ class Download {
     if (part.is_error() && part.text.starts_with(kSnapshotGoneCode)) return Step::kGone;
     if (part.is_error()) return refused(part.text);
     if (part.text.size() != std::min(kPartBytes, size() - received_bytes_)) {
-      return refused(fmt::format("{} bytes came where others were due", part.text.size()));
+      return refused(
+          fmt::format("the reply has an unexpected size ({})", plural(part.text.size(), "byte")));
     }
     if (const auto written = file_.append(part.text); !written) {
       error_ = written.error().text;
@@ -230,12 +232,12 @@ class Download {
   }
 
   Step on_connection_error(const std::string& why) {
-    error_ = fmt::format("the download from {} broke off at byte {} of {}: {}",
+    error_ = fmt::format("the download from {} was interrupted at byte {} of {}: {}",
                          snapshot_.node.to_string(), received_bytes_, size(), why);
     return Step::kBroken;
   }
   Step refused(const std::string& why) {
-    error_ = fmt::format("{} does not send the snapshot at byte {} of {}: {}",
+    error_ = fmt::format("the download from {} failed at byte {} of {}: {}",
                          snapshot_.node.to_string(), received_bytes_, size(), why);
     return Step::kFinal;
   }
@@ -261,7 +263,7 @@ std::string KeyList::text() const {
 Result<ExportOutcome> run_export(const ExportPlan& plan, const ExportProgress& progress) {
   std::error_code ignored;
   if (!plan.replace && fs::exists(plan.file, ignored)) {
-    return Failure(plan.file + " is there already; --replace overwrites it");
+    return Failure(plan.file + " already exists; use --replace to overwrite it");
   }
   AtomicFile file(plan.file);
   // Create the file first, so that a bad path fails before a node has taken a snapshot.
@@ -276,7 +278,7 @@ Result<ExportOutcome> run_export(const ExportPlan& plan, const ExportProgress& p
     if (end == Download::End::kWhole) break;
     if (end == Download::End::kFailed) return Failure(download.error());
     if (start == kExportAttemptsMax) {
-      return Failure(fmt::format("{} takes snapshots faster than they can be downloaded",
+      return Failure(fmt::format("{} is taking new snapshots faster than they can be downloaded",
                                  outcome.snapshot.node.to_string()));
     }
     if (auto emptied = file.reset(); !emptied) return Failure(emptied.error());
@@ -284,10 +286,10 @@ Result<ExportOutcome> run_export(const ExportPlan& plan, const ExportProgress& p
   if (auto verified = verify(file.temp_path(), outcome); !verified)
     return Failure(verified.error());
   if (plan.for_valkey && outcome.bloom_filters.count != 0) {
-    return Failure(fmt::format(
-        "Valkey can't load {}: its module has other filters. Delete them and export again, or "
-        "export for Redis",
-        outcome.bloom_filters.text()));
+    return Failure(
+        fmt::format("Valkey cannot load {}, because its Bloom filter module uses an incompatible "
+                    "format. Delete the filters and export again, or export for Redis",
+                    outcome.bloom_filters.text()));
   }
   if (plan.for_valkey && (outcome.needs_newer_server || outcome.newer_streams.count != 0)) {
     if (auto converted = convert_for_valkey(file, outcome); !converted)
@@ -297,8 +299,8 @@ Result<ExportOutcome> run_export(const ExportPlan& plan, const ExportProgress& p
   if (const SnapshotInfo& info = outcome.snapshot.info;
       info.index < info.unconfirmed_log_end && fs::exists(plan.file, ignored)) {
     return Failure(fmt::format(
-        "{} is left as it was: without a leader, n{} can't export its log entries {} to {}. For "
-        "what it has applied, name another file",
+        "{} was not overwritten: without a leader, n{} cannot export log entries {} to {}. To "
+        "export only the data that the node has already applied, specify a different file",
         plan.file, info.node, info.index + 1, info.unconfirmed_log_end));
   }
   if (auto committed = file.commit(plan.replace); !committed) return Failure(committed.error());

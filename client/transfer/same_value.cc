@@ -108,10 +108,11 @@ std::optional<Mismatch> mismatch_of_counters(const data::Stream& a, const data::
   };
   if (!tolerance.ignores_stream_counters && (a.head().entries_added != b.head().entries_added ||
                                              a.head().max_deleted_id != b.head().max_deleted_id)) {
-    return Mismatch{Mismatch::Kind::kValue, "has other counters"};
+    return Mismatch{Mismatch::Kind::kValue, "has different stream counters"};
   }
   if (std::ranges::equal(a.groups().all(), b.groups().all(), same_group)) return std::nullopt;
-  return Mismatch{Mismatch::Kind::kGroupState, "has other consumers or counters in its groups"};
+  return Mismatch{Mismatch::Kind::kGroupState,
+                  "has different consumers or counters in its consumer groups"};
 }
 
 // True if `a` and `b`, which must have the same type, have equal contents.
@@ -161,23 +162,24 @@ std::optional<Mismatch> mismatch_of(const KeyDump& theirs, const KeyDump& ours, 
   const auto differs = [](std::string text) { return Mismatch{Kind::kValue, std::move(text)}; };
   const auto there = live_value(theirs, now_ms);
   const auto here = live_value(ours, now_ms);
-  if (!here) return differs("can't be read: " + here.error().text);
+  if (!here) return differs("could not be read from RaftKV: " + here.error().text);
   if (!there) {
     return Mismatch{*here ? Kind::kValue : Kind::kUnsupported,
-                    "has a value that RaftKV can't hold: " + there.error().text};
+                    "has a value that RaftKV cannot store: " + there.error().text};
   }
-  if (!*there) return *here ? std::optional(differs("is only here")) : std::nullopt;
-  if (!*here) return differs("is missing here");
-  if (there->type() != here->type()) return differs("has another type");
-  if (!same_value(*there, *here, now_ms)) return differs("has another value");
+  if (!*there) return *here ? std::optional(differs("exists only in RaftKV")) : std::nullopt;
+  if (!*here) return differs("is missing in RaftKV");
+  if (there->type() != here->type()) return differs("has a different type");
+  if (!same_value(*there, *here, now_ms)) return differs("has a different value");
   if (theirs.expiry_ms.has_value() != ours.expiry_ms.has_value()) {
-    return differs(ours.expiry_ms ? "has a TTL only here" : "has no TTL here");
+    return differs(ours.expiry_ms ? "has a TTL in RaftKV but not on the source"
+                                  : "has a TTL on the source but not in RaftKV");
   }
   const int64_t later = ours.expiry_ms.value_or(0) - theirs.expiry_ms.value_or(0);
   if (std::abs(later) > tolerance.expiry_slack_ms) {
-    return Mismatch{
-        later > 0 ? Kind::kLateTtl : Kind::kValue,
-        fmt::format("expires {} ms {} here", std::abs(later), later > 0 ? "later" : "earlier")};
+    return Mismatch{later > 0 ? Kind::kLateTtl : Kind::kValue,
+                    fmt::format("expires {} ms {} in RaftKV", std::abs(later),
+                                later > 0 ? "later" : "earlier")};
   }
   if (there->type() != data::Type::kStream) return std::nullopt;
   return mismatch_of_counters(data::view_of<data::Stream>(*there),

@@ -21,7 +21,7 @@ struct Mismatch {
     kUnsupported,  // RaftKV can't hold the source's value
   };
   Kind kind;
-  std::string text;  // "is missing here", "has another value" ...
+  std::string text;  // "is missing in RaftKV", "has a different value" ...
 };
 
 // For Redis 6, which sends relative TTLs, and has no counters in streams.

@@ -34,8 +34,8 @@ class ShardExport {
     for (int round = 1; !due.empty(); ++round) {
       if (round > kRoundsMax) {
         return std::unexpected(
-            "slots keep moving, or a handoff does not end; see raftkv-cli shards, and export "
-            "again");
+            "a slot move is still in progress or is stuck; check its state with 'raftkv-cli "
+            "shards', then export again");
       }
       if (round > 1) std::this_thread::sleep_for(kRoundPause);
       for (const auto& [number, nodes] : due) {
@@ -60,7 +60,7 @@ class ShardExport {
   Result<> check_name(uint32_t number) const {
     std::error_code ignored;
     if (plan_.replace || !std::filesystem::exists(name(number), ignored)) return {};
-    return std::unexpected(name(number) + " is there already; --replace overwrites it");
+    return std::unexpected(name(number) + " already exists; use --replace to overwrite it");
   }
 
   Result<> write(uint32_t number, const std::vector<Address>& nodes) {
@@ -70,12 +70,13 @@ class ShardExport {
     plan.replace = true;
     const auto exported = RAFTKV_TRY(run_export(plan, progress_));
     const ShardRecord& record = (outcomes_[number] = exported).shard;
-    if (topology_.deployment.empty()) topology_ = record.topology;
+    if (topology_.cluster_id.empty()) topology_ = record.topology;
     if (record.number != number || record.detached ||
-        record.topology.deployment != topology_.deployment ||
-        record.topology.find(number)->cluster_id != exported.snapshot.info.cluster_id) {
+        record.topology.cluster_id != topology_.cluster_id ||
+        record.topology.find(number)->shard_id != exported.snapshot.info.shard_id) {
       return std::unexpected(
-          "the cluster at its addresses has not joined the others; see raftkv-cli shards");
+          "the nodes listed for this shard have not joined the cluster; run 'raftkv-cli shards' "
+          "for details");
     }
     topology_.merge(record.topology);
     return {};
@@ -101,7 +102,8 @@ class ShardExport {
       const std::string from = part_name(number);
       const std::string to = name(number);
       if (plan_.replace ? ::rename(from.c_str(), to.c_str()) != 0 : !storage::rename_new(from, to))
-        return std::unexpected(fmt::format("cannot name {}: {}", to, std::strerror(errno)));
+        return std::unexpected(
+            fmt::format("could not rename the temporary file to {}: {}", to, std::strerror(errno)));
     }
     const std::string folder = std::filesystem::path(plan_.file).parent_path();
     return storage::sync_directory(folder.empty() ? "." : folder);

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "base/error.h"
-#include "client/admin/deployment.h"
+#include "client/admin/cluster_probe.h"
 #include "client/transfer/export.h"
 
 namespace raftkv::client {

@@ -29,7 +29,7 @@ std::string SkippedData::text() const {
   for (const auto& [kind, keys] : keys_) {
     parts.push_back(fmt::format("{} {} ({})", plural(keys.count, "key"), kind, keys.names));
   }
-  for (const std::string& name : modules_) parts.push_back("data of the module " + name);
+  for (const std::string& name : modules_) parts.push_back("data from module " + name);
   return fmt::format("{}", fmt::join(parts, ", "));
 }
 

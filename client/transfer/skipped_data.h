@@ -15,12 +15,12 @@ std::string key_in_database(std::string_view key, uint32_t database);
 
 class SkippedData {
  public:
-  // `kind` completes "keys ...": "of the type array".
+  // `kind` completes "keys ...": "of type array".
   void add_key(std::string_view kind, std::string_view key, uint32_t database);
   // Data of a module that belongs to no key.
   void add_module(std::string_view name) { modules_.emplace(name); }
 
-  // "2 keys of the type array ('a', 'b'), data of the module x". Empty if nothing was added.
+  // "2 keys of the type array ('a', 'b'), data from module x". Empty if nothing was added.
   std::string text() const;
 
  private:

@@ -62,8 +62,9 @@ uint64_t Spool::unread() const {
 }
 
 std::unexpected<Error> Spool::failure() const {
-  return std::unexpected<Error>(fmt::format("a temporary file in {}: {} (give another --spool_dir)",
-                                            folder_, std::generic_category().message(errno)));
+  return std::unexpected<Error>(
+      fmt::format("could not use a temporary file in {}: {} (specify a different --spool_dir)",
+                  folder_, std::generic_category().message(errno)));
 }
 
 }  // namespace raftkv::client

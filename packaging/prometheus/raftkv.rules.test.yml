@@ -78,15 +78,15 @@ tests:
         exp_alerts:
           - exp_labels: {job: raftkv, instance: n1, severity: warning}
             exp_annotations:
-              summary: p99 fsync latency of the log on n1 is 203.8ms
-              description: Each write waits for an fsync on a quorum of nodes.
+              summary: p99 log fsync latency on n1 is 203.8ms
+              description: Slow fsyncs delay writes, because each write waits for an fsync on a quorum of nodes. Check this node's disk.
       - alertname: RaftkvLeaderChanges
         eval_time: 2h
         exp_alerts:
           - exp_labels: {job: raftkv, instance: n1, severity: warning}
             exp_annotations:
               summary: n1 saw 10 leader changes in 10 minutes
-              description: "A node, its disk or its network stalls: raftkv-cli events shows when and why."
+              description: "A node, its disk or its network is stalling. Run 'raftkv-cli events' to see when and why."
 
   - name: no node answers
     interval: 1m

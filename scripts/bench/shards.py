@@ -9,7 +9,7 @@ from scripts.bench.load import Load, Target, generating, result_of
 from scripts.bench.report import machine, print_header, print_row, progress, spread
 from scripts.bench.servers import preload_environment, temporary_folder
 from tests.harness.cluster import ONE_LEADER, until
-from tests.harness.shards import Deployment
+from tests.harness.shards import ShardedCluster
 
 DISK_BYTES_PER_S = 2_000_000
 CLIENTS_PER_SHARD = 50
@@ -25,13 +25,13 @@ def writes_per_s(shards, nodes, flags, seconds, value_bytes):
     with temporary_folder() as folder:
         switch = pathlib.Path(folder, "slow")
         environment = mock.patch.dict(os.environ, slow_disk_environment(folder, switch))
-        with environment, Deployment(shards, nodes, [*ONE_LEADER, *flags]) as deployment:
+        with environment, ShardedCluster(shards, nodes, [*ONE_LEADER, *flags]) as sharded:
             # A new node fills its first log files with zeros, which would take a minute on such a disk.
-            for node in deployment.nodes:
+            for node in sharded.nodes:
                 until(lambda node=node: len(list(pathlib.Path(node.data_dir).glob("log/*.spare"))) >= 2, 120, f"{node} has its log files")
             switch.touch()
             # The generator refuses --cluster for one shard. With it, {tag} becomes a tag of the client's shard.
-            target = Target(None, port=deployment.shards[1].wait_leader().port, client_flags=("--cluster",) * (shards > 1))
+            target = Target(None, port=sharded.shards[1].wait_leader().port, client_flags=("--cluster",) * (shards > 1))
             load = Load(("SET", "key:{tag}:__rand_int__", "v" * value_bytes), CLIENTS_PER_SHARD * shards)
             with generating(target, load, round(seconds * shards * DISK_BYTES_PER_S / value_bytes)) as generator:
                 return result_of(generator)["rate"]

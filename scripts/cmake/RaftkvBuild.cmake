@@ -71,7 +71,7 @@ if(RAFTKV_SANITIZE STREQUAL "thread")
   set(RAFTKV_TEST_ENVIRONMENT "TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tests/tsan.supp")
 endif()
 
-# The programs of tests/unit and tests/contract.
+# The programs of tests/unit, tests/formats and tests/log_store.
 add_custom_target(unit_tests)
 
 # raftkv_test(unit/raft LINK raftkv_raft): one GoogleTest program from the files of a folder. The program is
@@ -90,7 +90,7 @@ function(raftkv_test folder)
   target_link_libraries(${T_PROGRAM} PRIVATE ${T_LINK} GTest::gtest_main)
   raftkv_use_profile(${T_PROGRAM} test)
   raftkv_unite(${T_PROGRAM} 20)
-  if(folder MATCHES "^(unit|contract)")
+  if(folder MATCHES "^(unit|formats|log_store)")
     add_dependencies(unit_tests ${T_PROGRAM})
   endif()
   set(entries ${folder})
@@ -188,7 +188,7 @@ pkg_check_modules(hiredis REQUIRED IMPORTED_TARGET hiredis)
 pkg_check_modules(rocksdb REQUIRED IMPORTED_TARGET rocksdb>=7.8)
 if(rocksdb_VERSION VERSION_GREATER_EQUAL 10)
   message(WARNING "RocksDB ${rocksdb_VERSION} is newer than the tested releases, 7.8 to 9.11. The server checks its "
-    "file formats at each start. Run `scripts/test.sh contract` before you use this build in production.")
+    "file formats at each start. Run `scripts/test.sh log_store` before you use this build in production.")
 endif()
 pkg_check_modules(xxhash REQUIRED IMPORTED_TARGET libxxhash)
 pkg_check_modules(isal REQUIRED IMPORTED_TARGET libisal)

@@ -34,13 +34,14 @@ while (($#)); do
     --) break ;;
     -h | --help) usage; exit 0 ;;
     --tsan) preset=tsan ;;
+    --upgrade_from*) export RAFTKV_RELEASE=next; options+=("$1") ;;
     *) options+=("$1") ;;
   esac
   shift
 done
 if [[ -z "${RAFTKV_BUILD_DIR:-}" && "${RAFTKV_SKIP_BUILD:-0}" != 1 ]]; then
   "$ROOT/scripts/bootstrap.sh" build run test full
-  "$ROOT/scripts/build.sh" "$preset" raftkv-{server,server-next,cli,check} chaos_{proxy,router,client,clock,redirect}
+  "$ROOT/scripts/build.sh" "$preset" raftkv-{server,server-next,cli,cli-next,check} chaos_{proxy,router,client,clock,redirect}
 fi
 if [[ "$preset" == tsan ]]; then
   : "${RAFTKV_BUILD_DIR:=$ROOT/build-tsan}"

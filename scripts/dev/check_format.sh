@@ -13,7 +13,7 @@ case "${1:-}" in
   "") ;;
   --fix) mode=(-i) ;;
   -h | --help) usage; exit 0 ;;
-  *) die "unknown argument '$1'; --help tells more" ;;
+  *) die "unknown argument '$1'; see --help" ;;
 esac
 "$ROOT/scripts/bootstrap.sh" format
 

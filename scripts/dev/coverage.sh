@@ -13,7 +13,7 @@ source "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
 
 case "${1:-}" in
   -h | --help) usage; exit 0 ;;
-  -*) die "unknown argument '$1'; --help tells more" ;;
+  -*) die "unknown argument '$1'; see --help" ;;
 esac
 "$ROOT/scripts/bootstrap.sh" coverage
 

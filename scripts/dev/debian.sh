@@ -20,7 +20,7 @@ while (($#)); do
     -h | --help) usage; exit 0 ;;
     --base) base="$(absolute "${2:?--base needs a folder}")"; shift ;;
     lintian | piuparts | machines) parts+=("$1") ;;
-    *) die "unknown argument '$1'; --help tells more" ;;
+    *) die "unknown argument '$1'; see --help" ;;
   esac
   shift
 done

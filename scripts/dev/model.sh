@@ -10,7 +10,7 @@ source "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
 case "${1:-}" in
   "") ;;
   -h | --help) usage; exit 0 ;;
-  *) die "unknown argument '$1'; --help tells more" ;;
+  *) die "unknown argument '$1'; see --help" ;;
 esac
 "$ROOT/scripts/bootstrap.sh" model
 
@@ -54,7 +54,7 @@ check safe identity
 check reached identity NEVER=copy_serves
 check reached identity NEVER=replacement_is_undone
 check reached identity NEVER=slot_has_moved
-check reached identity NEVER=replaced_group_serves_on IDENTITY_BY_CLUSTER_ID
+check reached identity NEVER=replaced_group_serves_on IDENTITY_BY_SHARD_ID
 check reached identity NEVER=running_shard_is_evicted GUARD_IN_CLI
 check reached identity NEVER=two_owners TRUST_UNLISTED
 check reached identity NEVER=two_owners TRUST_RELAYS

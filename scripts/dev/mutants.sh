@@ -53,7 +53,7 @@ while (($#)); do
       esac
       shift 2
       ;;
-    -*) die "unknown argument '$1'; --help tells more" ;;
+    -*) die "unknown argument '$1'; see --help" ;;
     *)
       name="$(basename "$1" .patch)"
       [[ -f "$mutants_dir/$name.patch" ]] || die "there is no mutant '$name'; --list names them"

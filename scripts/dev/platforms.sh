@@ -5,9 +5,9 @@
 #   scripts/dev/platforms.sh [--roots FOLDER] CHECK ...
 #
 #   bookworm, trixie   the README's two commands on Debian 12, and on Debian 13
-#   testing            the unit and contract tests on Debian testing, with its newest compiler and libraries
+#   testing            the unit, format and log store tests on Debian testing, with its newest compiler and libraries
 #   clang              the product builds with clang 19
-#   arm64              a cross build; the unit and contract tests, and clusters, under qemu-user
+#   arm64              a cross build; the unit, format and log store tests, and clusters, under qemu-user
 #   tarball            the tarball works in a root that has only BusyBox and bash
 #   mixed              one cluster with a node each of Debian 12, Debian 13 and arm64 (mixed_cluster.sh)
 #   --roots FOLDER     where the roots are kept; default: build-roots/
@@ -64,7 +64,7 @@ check_trixie() { in_root trixie --tests; }
 
 check_testing() {
   in_root testing -- "scripts/bootstrap.sh build && scripts/build.sh release raftkv-server raftkv-cli unit_tests &&
-    ctest --preset release -j $(nproc) -R '^(unit|contract)' -LE long"
+    ctest --preset release -j $(nproc) -R '^(unit|formats|log_store)' -LE long"
 }
 
 check_clang() {
@@ -77,15 +77,15 @@ check_arm64() {
   local skipped='*DeathTest*:RocksCrash.*:RocksSteps.*:TornWrites.AnySet*'
   build_for_qemu
   in_root arm64 -- "$cross && scripts/build.sh arm64 unit_tests &&
-    ctest --preset arm64 -j $(nproc) -R '^unit' -LE long &&
-    qemu-aarch64 build-arm64/tests/contract_test --gtest_brief=1 '--gtest_filter=-$skipped' &&
+    ctest --preset arm64 -j $(nproc) -R '^(unit|formats)' -LE long &&
+    qemu-aarch64 build-arm64/tests/log_store_test --gtest_brief=1 '--gtest_filter=-$skipped' &&
     export RAFTKV_BUILD_DIR=/programs RAFTKV_TIME_FACTOR=10 &&
     python3 -B -m tests.integration.cluster.digest_test -k that_agree &&
     python3 -B -m tests.integration.commands.transactions_test"
 }
 
 check_tarball() {
-  in_root trixie -- 'rm -rf build-tarball && scripts/tarball.sh && scripts/bootstrap.sh test busybox &&
+  in_root trixie -- 'rm -rf build-tarball && scripts/tarball.sh && scripts/bootstrap.sh run test busybox &&
     unshare --fork --pid --net --mount python3 -B -m tests.packaging.tarball build-tarball/*.tar.gz'
 }
 

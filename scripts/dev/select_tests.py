@@ -28,7 +28,7 @@ def select(names):
             continue
         top = path.parts[0]
         if file.suffix == ".cc":
-            targets.add((top if top in ("sim", "check") else path.parent.name) + "_test")
+            targets.add((top if top in ("sim", "linearizability") else path.parent.name) + "_test")
             entries.add(str(path.parent))
             suites.update(SUITE.findall(file.read_text()))
         elif top in PROGRAMS:

@@ -16,7 +16,7 @@ case "${1:-}" in
     shift
     ;;
   -h | --help) usage; exit 0 ;;
-  -*) die "unknown argument '$1'; --help tells more" ;;
+  -*) die "unknown argument '$1'; see --help" ;;
 esac
 "$ROOT/scripts/bootstrap.sh" build tidy
 

@@ -4,7 +4,8 @@
 #
 #   scripts/dev/upgrade.sh [--from COMMIT] [options of chaos.sh]
 #
-#   --from COMMIT   the old release, which is built in build-old/; default: the last release tag, or else this tree
+#   --from COMMIT   the old release, which is built in build-old/; default: the newest release whose commit
+#                   CHANGELOG.md names, or else this tree
 #
 # RAFTKV_OLD_SERVER=FILE uses this program as the old release.
 set -euo pipefail
@@ -16,7 +17,8 @@ case "${1:-}" in
   -h | --help) usage; exit 0 ;;
   --from) from="${2:?--from needs a commit}"; shift 2 ;;
 esac
-[[ -n "$from" ]] || from="$(git -C "$ROOT" describe --tags --abbrev=0 --match 'v*' HEAD^ 2>/dev/null || true)"
+[[ -n "$from" ]] || from="$(awk '/^Released from commit/ { gsub(/[`.]/, ""); print $4; exit }' "$ROOT/CHANGELOG.md")"
+say "Upgrading from ${RAFTKV_OLD_SERVER:-${from:-this tree}}"
 if [[ -z "${RAFTKV_OLD_SERVER:-}" && -n "$from" ]]; then
   commit="$(git -C "$ROOT" rev-parse --verify --quiet "$from^{commit}")" ||
     die "there is no commit '$from': this needs a clone with its history"

@@ -7,11 +7,11 @@ namespace raftkv::server {
 std::optional<std::string> TlsSettings::validate() const {
   if (mode == TlsMode::kOff) return std::nullopt;
   if (cert_file.empty() || key_file.empty()) {
-    return "--tls needs --tls_cert_file and --tls_key_file";
+    return "--tls requires --tls_cert_file and --tls_key_file";
   }
   if (auth_clients != tls::Verify::kNo && ca_cert_file.empty()) {
-    return "--tls_auth_clients asks clients for certificates: give --tls_ca_cert_file with their "
-           "authority, or --tls_auth_clients=no";
+    return "--tls_auth_clients requires a CA to verify client certificates; specify "
+           "--tls_ca_cert_file, or use --tls_auth_clients=no";
   }
   return std::nullopt;
 }
@@ -39,8 +39,8 @@ Result<Certificates> Certificates::renewed(const TlsSettings& settings,
     return std::unexpected(certificate.name + ": the certificate is not valid yet");
   }
   if (context_ && !lacks(host) && next.lacks(host)) {
-    return std::unexpected(certificate.name + ": the certificate is not for " + host +
-                           ", where clients reach this node");
+    return std::unexpected(certificate.name + ": the certificate is not valid for " + host +
+                           ", the address that clients use for this node");
   }
   return next;
 }

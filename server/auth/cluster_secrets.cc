@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "base/descriptor.h"
+#include "base/plural.h"
 
 namespace raftkv::server {
 namespace {
@@ -47,25 +48,27 @@ Result<std::vector<std::string>> ClusterSecrets::parse(std::string_view text) {
     secret = secret.substr(0, secret.find_last_not_of(" \t\r") + 1);
     if (secret.empty()) continue;
     if (secret.size() < kSecretBytesMin) {
-      return std::unexpected(fmt::format("line {} has {} bytes, and a secret needs at least {}",
-                                         line, secret.size(), kSecretBytesMin));
+      return std::unexpected(
+          fmt::format("the secret on line {} is too short ({}); at least {} bytes are required",
+                      line, plural(secret.size(), "byte"), kSecretBytesMin));
     }
     // HMAC treats a key of zeros like an empty key, which anybody knows.
     if (secret.find('\0') != std::string_view::npos) {
-      return std::unexpected(fmt::format("line {} has zero bytes, and a secret is text", line));
+      return std::unexpected(
+          fmt::format("line {} contains a NUL byte; a secret must be text", line));
     }
     if (secrets.size() == kSecretsMax) {
-      return std::unexpected(fmt::format("it has more than {} lines", kSecretsMax));
+      return std::unexpected(fmt::format("the file contains more than {} secrets", kSecretsMax));
     }
     secrets.emplace_back(secret);
   }
-  if (secrets.empty()) return std::unexpected(std::string("it is empty"));
+  if (secrets.empty()) return std::unexpected(std::string("the file is empty"));
   return secrets;
 }
 
 Result<std::vector<std::string>> ClusterSecrets::read() const {
   const auto failure = [] {
-    return std::unexpected("it can't be read: " + std::generic_category().message(errno));
+    return std::unexpected("could not read the file: " + std::generic_category().message(errno));
   };
   const Descriptor file(::open(file_.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
   if (!file.valid()) return failure();
@@ -78,7 +81,7 @@ Result<std::vector<std::string>> ClusterSecrets::read() const {
     size += static_cast<size_t>(got);
   }
   if (size > kSecretsFileBytesMax) {
-    return std::unexpected(fmt::format("it has more than {} bytes", kSecretsFileBytesMax));
+    return std::unexpected(fmt::format("the file is larger than {} bytes", kSecretsFileBytesMax));
   }
   return parse(std::string_view(text).substr(0, size));
 }
@@ -89,7 +92,8 @@ const std::vector<std::string>& ClusterSecrets::current() {
     secrets_ = std::move(*read);
   } else if (read_error_throttle_.should_log(read.error().text, now_ms())) {
     LOG(ERROR) << "--cluster_secret_file=" << file_ << ": " << read.error()
-               << "; what it held before stays in force" << read_error_throttle_.suffix();
+               << "; the previously loaded secrets remain in effect"
+               << read_error_throttle_.suffix();
   }
   return secrets_;
 }

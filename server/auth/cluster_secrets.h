@@ -15,9 +15,9 @@ namespace raftkv::server {
 
 // Advice for the operator of a node without a secret.
 inline constexpr char kSecretAdvice[] =
-    "make one, (umask 077; head -c 32 /dev/urandom | base64 > cluster.secret), and give it to "
-    "every "
-    "node with --cluster_secret_file";
+    "set --cluster_secret_file on every node. If the cluster already has a secret file, copy it to "
+    "this node. Otherwise, generate a secret file, for example with: "
+    "(umask 077; head -c 32 /dev/urandom | base64 > cluster.secret)";
 
 class ClusterSecrets {
  public:

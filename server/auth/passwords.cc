@@ -30,7 +30,7 @@ Result<Passwords> Passwords::read(const std::string& file, std::string_view pref
   stream.read(text.data(), static_cast<std::streamsize>(text.size()));
   text.resize(static_cast<size_t>(stream.gcount()));
   if (text.size() > kPasswordFileBytesMax)
-    return wrong("this is not a password file: it is too large");
+    return wrong("the file is too large to be a password file");
   Passwords passwords;
   std::istringstream lines(text);
   for (std::string line; std::getline(lines, line);) {
@@ -38,16 +38,17 @@ Result<Passwords> Passwords::read(const std::string& file, std::string_view pref
     if (line.empty()) continue;
     if (const auto added = passwords.add(line); !added) return wrong(added.error().text);
   }
-  if (!passwords.required()) return wrong("there is no password in it; write one into a line");
+  if (!passwords.required())
+    return wrong("the file contains no password; add one password per line");
   return passwords;
 }
 
 Result<> Passwords::add(std::string_view password) {
   if (password.size() > kPasswordBytesMax) {
-    return std::unexpected(fmt::format("a password has more than {} bytes", kPasswordBytesMax));
+    return std::unexpected(fmt::format("a password is longer than {} bytes", kPasswordBytesMax));
   }
   if (hashes_.size() == kPasswordsMax) {
-    return std::unexpected(fmt::format("there are more than {} passwords", kPasswordsMax));
+    return std::unexpected(fmt::format("at most {} passwords are allowed", kPasswordsMax));
   }
   hashes_.push_back(acl::hash_password(password));
   return {};

@@ -29,12 +29,12 @@ Result<std::string> read_user_file(const std::string& path) {
   const uintmax_t size = std::filesystem::file_size(path, error);
   if (error) return std::unexpected(fmt::format("{}: {}", path, error.message()));
   if (size > kUserFileBytesMax) {
-    return std::unexpected(fmt::format("{} has more than {} bytes", path, kUserFileBytesMax));
+    return std::unexpected(fmt::format("{} is larger than {} bytes", path, kUserFileBytesMax));
   }
   std::string text(size, '\0');
   std::ifstream stream(path, std::ios::binary);
   if (stream.read(text.data(), static_cast<std::streamsize>(size))) return text;
-  return std::unexpected(fmt::format("{} can't be read", path));
+  return std::unexpected(fmt::format("could not read {}", path));
 }
 
 Result<UsersFile> remember_applied_users(const std::string& path, acl::Users& users) {
@@ -46,8 +46,8 @@ Result<UsersFile> remember_applied_users(const std::string& path, acl::Users& us
   auto applied = acl::UserSet::decode(std::string_view(text).substr(end + 1));
   if (end == std::string::npos || !parse_number(text.substr(0, end), index) || !applied) {
     return std::unexpected(
-        fmt::format("{} is damaged. Remove it: this node then admits no client until it has "
-                    "learned the users from the cluster",
+        fmt::format("{} is damaged. Remove the file; this node will then refuse clients until it "
+                    "has resynced the users from the cluster",
                     path));
   }
   if (applied->changes != 0) users.remember(std::move(*applied), index);
@@ -80,7 +80,8 @@ Result<std::vector<std::string>> read_operator_passwords(const std::string& data
   struct stat info = {};
   if (::stat(path.c_str(), &info) != 0) return {};
   if ((info.st_mode & (S_IRWXG | S_IRWXO)) != 0) {
-    return std::unexpected(fmt::format("{0} is open to other users: chmod 600 {0}", path));
+    return std::unexpected(fmt::format(
+        "{0} is accessible to other users; restrict its permissions: chmod 600 {0}", path));
   }
   const auto passwords = RAFTKV_TRY(Passwords::read(path, ""));
   return passwords.hashes();
@@ -103,11 +104,9 @@ Result<UsersAtStart> read_users_at_start(const std::string& data_dir, const std:
   if (!users.remembers()) return std::unexpected(initial.error());
   // Should the cluster's users be lost after all, nobody is let in.
   users.set_initial(*acl::parse_acl_file("user default off", no_user_id));
-  return UsersAtStart{
-      file,
-      initial.error().text +
-          ". The node starts, because the cluster has users of its own; ACL SAVE writes a valid "
-          "file"};
+  return UsersAtStart{file, initial.error().text +
+                                ". Starting anyway with the users stored in the cluster; run ACL "
+                                "SAVE to write a valid file"};
 }
 
 }  // namespace raftkv::server

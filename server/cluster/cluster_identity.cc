@@ -22,12 +22,14 @@ std::string text_of(const Founders& founders) {
 
 Result<storage::Identity> identity_at_start(storage::Identity stored, const ClusterFlags& flags) {
   if (stored.has_cluster()) {
-    if (flags.cluster_id.empty() || flags.cluster_id == stored.cluster_id) return stored;
+    if (flags.shard_id.empty() || flags.shard_id == stored.shard_id) return stored;
     return std::unexpected(
-        fmt::format("belongs to cluster {}, not to {}: check --cluster_id and --data_dir",
-                    stored.cluster_id, flags.cluster_id));
+        fmt::format("belongs to a different cluster or shard (shard ID {}, expected {}); "
+                    "check --shard_id and --data_dir. If this is a new node that was first started "
+                    "with the wrong --shard_id, empty its data directory and start it again",
+                    stored.shard_id, flags.shard_id));
   }
-  if (flags.listed.empty()) stored.cluster_id = flags.cluster_id;
+  if (flags.listed.empty()) stored.shard_id = flags.shard_id;
   if (flags.listed.size() != 1) return stored;
   return founder_identity(stored, flags, {{stored.node_id, stored.incarnation}});
 }
@@ -35,8 +37,8 @@ Result<storage::Identity> identity_at_start(storage::Identity stored, const Clus
 storage::Identity founder_identity(storage::Identity empty, const ClusterFlags& flags,
                                    const Founders& founders) {
   RAFTKV_CHECK(!empty.has_cluster(), "a data directory founds a second cluster");
-  empty.cluster_id =
-      flags.cluster_id.empty() ? cluster_id_of(founders, empty.import_digest) : flags.cluster_id;
+  empty.shard_id =
+      flags.shard_id.empty() ? shard_id_of(founders, empty.import_digest) : flags.shard_id;
   empty.import_pending = !empty.import_digest.empty();
   for (const Member& member : flags.listed) {
     empty.founders.push_back({.id = member.id,
@@ -72,7 +74,7 @@ Founders founders_of(const storage::Identity& identity) {
   return founders;
 }
 
-std::string cluster_id_of(const Founders& founders, std::string_view import_digest) {
+std::string shard_id_of(const Founders& founders, std::string_view import_digest) {
   const std::string text = text_of(founders).append(import_digest);
   const XXH128_hash_t first = XXH3_128bits(text.data(), text.size());
   const XXH64_hash_t second = XXH3_64bits_withSeed(text.data(), text.size(), first.low64);

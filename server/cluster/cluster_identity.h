@@ -1,5 +1,5 @@
 // How a data directory becomes part of a cluster. The flags matter only until then: afterwards the
-// cluster's id and its first membership are read from the directory (storage/log/identity.h).
+// shard ID and the first membership are read from the directory (storage/log/identity.h).
 // These functions do no I/O, so that the simulator runs them.
 #pragma once
 
@@ -16,13 +16,13 @@
 namespace raftkv::server {
 
 // The incarnations of the data directories that have founded a cluster, by node id. They are
-// random, so they tell two clusters apart even if both were given the same --cluster_id.
+// random, so they tell two clusters apart even if both were given the same --shard_id.
 using Founders = std::map<uint64_t, uint64_t>;
 
 // What the flags say about the cluster.
 struct ClusterFlags {
   std::vector<Member> listed{};  // --cluster, or this node alone, sorted by id; empty with --join
-  std::string cluster_id{};      // empty: not given
+  std::string shard_id{};        // empty: not given
 };
 
 // The identity with which a node starts; the caller stores it if it differs from `stored`. A
@@ -48,8 +48,8 @@ std::vector<Member> first_members(const storage::Identity& identity,
 Founders founders_of(const storage::Identity& identity);
 
 // The id of a cluster that was not given one: 40 hexadecimal characters.
-std::string cluster_id_of(const Founders& founders, std::string_view import_digest);
-// The hash seed of the dataset that the founders import from an RDB file. Unlike the cluster id, it
+std::string shard_id_of(const Founders& founders, std::string_view import_digest);
+// The hash seed of the dataset that the founders import from an RDB file. Unlike the shard ID, it
 // is never shown to clients.
 uint64_t hash_seed_of(const Founders& founders);
 

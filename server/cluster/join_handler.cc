@@ -31,14 +31,15 @@ bool heard_within(const JoinHandler& self, uint64_t id, uint64_t timeouts) {
 std::string obstacle_to_replacing(const JoinHandler& self, const Member& old,
                                   const std::vector<Member>& others) {
   if (heard_within(self, old.id, JoinHandler::kLostAfterTimeouts)) {
-    return fmt::format("node {} has this name, and still answers at {}", old.id,
+    return fmt::format("node {} has the same name and is still reachable at {}", old.id,
                        peer_endpoint(old).to_string());
   }
   if (old.role == MemberRole::kLearner) return "";
   for (const Member& other : others) {
     if (other.role == MemberRole::kLearner && other.promote &&
         heard_within(self, other.id, JoinHandler::kLearnerTimeouts)) {
-      return fmt::format("one node is replaced at a time, and node {} is catching up", other.id);
+      return fmt::format(
+          "only one node can be replaced at a time, and node {} is still catching up", other.id);
     }
   }
   return "";
@@ -47,7 +48,7 @@ std::string obstacle_to_replacing(const JoinHandler& self, const Member& old,
 Response admit(const JoinHandler& self, const NodeDescription& asker) {
   std::vector<Member> others = members_of(self.membership);
   std::vector<raft::MemberChange> changes;
-  std::string doing = "the leader is adding it";
+  std::string replacing;
   const auto named = std::ranges::find_if(
       others, [&asker](const Member& one) { return name_of(one) == asker.name; });
   if (named != others.end()) {
@@ -59,10 +60,11 @@ Response admit(const JoinHandler& self, const NodeDescription& asker) {
     std::string obstacle = obstacle_to_replacing(self, old, others);
     if (!obstacle.empty()) return make_result(self, JoinVerdict::kWait, std::move(obstacle));
     changes = changes_to_remove(old.id, self.membership);
-    doing += fmt::format(" in place of node {}", old.id);
+    replacing = fmt::format(" to replace node {}", old.id);
   }
   if (others.size() >= raft::Configuration::kVotersMax) {
-    return make_result(self, JoinVerdict::kWait, "the cluster can't have more members");
+    return make_result(self, JoinVerdict::kWait,
+                       "the cluster already has the maximum number of members");
   }
   Member added = with_name(asker.member, asker.name, asker.incarnation);
   added.id = UsedIds(self.membership).first_free(self.membership);
@@ -75,27 +77,28 @@ Response admit(const JoinHandler& self, const NodeDescription& asker) {
                      .id = added.id,
                      .context = encode_member_context(added)});
   Response result =
-      make_result(self, JoinVerdict::kWait, fmt::format("{} as node {}", doing, added.id));
+      make_result(self, JoinVerdict::kWait,
+                  fmt::format("the leader is adding this node as node {}{}", added.id, replacing));
   result.changes = std::move(changes);
   return result;
 }
 
 Response rule_on_existing_member(const JoinHandler& self, const NodeDescription& asker) {
   const uint64_t id = asker.member.id;
-  if (asker.cluster_id != self.description.cluster_id)
+  if (asker.shard_id != self.description.shard_id)
     return make_result(self, JoinVerdict::kOtherCluster);
   if (self.membership.contexts.contains(id)) return make_result(self, JoinVerdict::kMember, "", id);
   if (UsedIds(self.membership).contains(id)) return make_result(self, JoinVerdict::kRemoved);
   // The asker's id is unknown here, but this leader may be stale, and a newer one may have added
   // it.
-  return make_result(self, JoinVerdict::kWait, "the leader does not know it");
+  return make_result(self, JoinVerdict::kWait, "the leader does not know this node's ID");
 }
 
 }  // namespace
 
 Response JoinHandler::handle(const NodeDescription& asker) const {
-  if (description.cluster_id.empty()) return make_result(*this, JoinVerdict::kEmpty);
-  const bool empty = asker.cluster_id.empty();
+  if (description.shard_id.empty()) return make_result(*this, JoinVerdict::kEmpty);
+  const bool empty = asker.shard_id.empty();
   const auto founder =
       std::ranges::find(founders, asker.incarnation, &storage::Founder::incarnation);
   // A founder that has not stored its identity yet is sent the list of founders. Only another
@@ -113,12 +116,12 @@ Response JoinHandler::handle(const NodeDescription& asker) const {
     return make_result(*this, JoinVerdict::kAskLeader, peer_endpoint(*leader).to_string());
   }
   if (!settled)
-    return make_result(*this, JoinVerdict::kWait, "a change of the members is not committed yet");
+    return make_result(*this, JoinVerdict::kWait, "a membership change has not been committed yet");
   if (!empty) return rule_on_existing_member(*this, asker);
-  if (asker.name.empty()) return make_result(*this, JoinVerdict::kWait, "it has no name");
-  if (asker.chosen_cluster_id != description.cluster_id) {
+  if (asker.name.empty()) return make_result(*this, JoinVerdict::kWait, "--node_name is not set");
+  if (asker.chosen_shard_id != description.shard_id) {
     return make_result(*this, JoinVerdict::kWait,
-                       "it first asks which cluster its peers belong to");
+                       "this node is still checking which cluster its peers belong to");
   }
   return admit(*this, asker);
 }

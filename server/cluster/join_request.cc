@@ -34,18 +34,18 @@ NodeDescription parse_node_description(WireReader& in) {
   NodeDescription description{.name = parse_join_string(in, "the name")};
   if (!description.name.empty() && !is_node_name(description.name))
     in.fail("invalid: ", "the name");
-  const uint64_t id = in.varint("the id");
+  const uint64_t id = in.varint("the node ID");
   const Address client = parse_join_endpoint(in);
   const Address peer = parse_join_endpoint(in);
   description.member = {id, client.host, client.port, peer.host, peer.port};
   description.incarnation = in.varint("the incarnation");
-  description.cluster_id = parse_join_string(in, "the cluster's id");
-  if (!description.cluster_id.empty() && !storage::is_cluster_id(description.cluster_id)) {
-    in.fail("invalid: ", "the cluster's id");
+  description.shard_id = parse_join_string(in, "the shard ID");
+  if (!description.shard_id.empty() && !storage::is_shard_id(description.shard_id)) {
+    in.fail("invalid: ", "the shard ID");
   }
-  description.peers_digest = in.varint("the digest of the peers");
-  description.import_digest = parse_join_string(in, "the digest of the file");
-  description.chosen_cluster_id = parse_join_string(in, "the chosen cluster");
+  description.peers_digest = in.varint("the --peers digest");
+  description.import_digest = parse_join_string(in, "the --import_rdb digest");
+  description.chosen_shard_id = parse_join_string(in, "the chosen shard ID");
   description.stays_learner = in.byte("the role") != 0;
   return description;
 }
@@ -59,10 +59,10 @@ std::string encode_join_request(const NodeDescription& description) {
   put_text(out, client_endpoint(description.member).to_string());
   put_text(out, peer_endpoint(description.member).to_string());
   put_varint(out, description.incarnation);
-  put_text(out, description.cluster_id);
+  put_text(out, description.shard_id);
   put_varint(out, description.peers_digest);
   put_text(out, description.import_digest);
-  put_text(out, description.chosen_cluster_id);
+  put_text(out, description.chosen_shard_id);
   put_byte(out, static_cast<uint8_t>(description.stays_learner));
   return out;
 }
@@ -70,7 +70,7 @@ std::string encode_join_request(const NodeDescription& description) {
 Result<NodeDescription> decode_join_request(std::string_view bytes) {
   WireReader in(bytes);
   NodeDescription description = parse_node_description(in);
-  if (in.failed()) return std::unexpected("the join request can't be read: " + in.error());
+  if (in.failed()) return std::unexpected("could not parse the join request: " + in.error());
   return description;
 }
 
@@ -99,21 +99,21 @@ Result<JoinReply> decode_join_reply(std::string_view bytes) {
   JoinReply answer{.from = std::move(description),
                    .verdict = static_cast<Verdict>(in.byte("the verdict")),
                    .text = parse_join_string(in, "the text"),
-                   .id = in.varint("the id")};
+                   .id = in.varint("the node ID")};
   if (answer.verdict > Verdict::kOtherCluster) in.fail("unknown: ", "the verdict");
-  if ((answer.verdict == Verdict::kEmpty) != answer.from.cluster_id.empty()) {
+  if ((answer.verdict == Verdict::kEmpty) != answer.from.shard_id.empty()) {
     in.fail("invalid: ", "the verdict");
   }
   const bool has_id = answer.verdict == Verdict::kMember || answer.verdict == Verdict::kFounder;
-  if (has_id && answer.id == 0) in.fail("invalid: ", "the id");
-  const uint64_t founders = in.varint("the founders");
-  if (founders > kPeersMax) in.fail("too many: ", "the founders");
+  if (has_id && answer.id == 0) in.fail("invalid: ", "the node ID");
+  const uint64_t founders = in.varint("the initial members");
+  if (founders > kPeersMax) in.fail("too many: ", "the initial members");
   while (!in.failed() && answer.founders.size() < founders) {
-    answer.founders.push_back({.id = in.varint("a founder"),
-                               .incarnation = in.varint("a founder"),
-                               .context = parse_join_string(in, "a founder")});
+    answer.founders.push_back({.id = in.varint("an initial member"),
+                               .incarnation = in.varint("an initial member"),
+                               .context = parse_join_string(in, "an initial member")});
   }
-  if (in.failed()) return std::unexpected("the answer can't be read: " + in.error());
+  if (in.failed()) return std::unexpected("could not parse the join response: " + in.error());
   return answer;
 }
 

@@ -23,13 +23,13 @@ struct NodeDescription {
   std::string name{};  // empty without --node_name
   Member member{};     // only the addresses, and the id if the node has a cluster
   uint64_t incarnation = 0;
-  std::string cluster_id{};  // empty: its data directory is empty
+  std::string shard_id{};  // empty: its data directory is empty
   // A hash of the node's --peers, while it has no data and may found a cluster. Otherwise 0.
   uint64_t peers_digest = 0;
   std::string import_digest{};  // Identity::import_digest
   // Of an empty node: the cluster that it asks to be added to, which is the only one that its
   // peers named in the last round. Empty: it only asks who is there.
-  std::string chosen_cluster_id{};
+  std::string chosen_shard_id{};
   bool stays_learner = false;  // the leader must not promote it automatically
 
   friend bool operator==(const NodeDescription&, const NodeDescription&) = default;

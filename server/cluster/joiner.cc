@@ -20,23 +20,23 @@ using JoinVerdict = JoinReply::Verdict;
 
 constexpr char kQuorumAdvice[] =
     "Start the members that are down. If this node had data, mount its volume. Only if a majority "
-    "has permanently lost its data: raftkv-server --force_new_cluster on a remaining node "
-    "(docs/operating/recovery.md). If no node has data, restart all with --bootstrap, and with a "
-    "backup in --import_rdb.";
+    "of the nodes have permanently lost their data, run 'raftkv-server --force_new_cluster' on a "
+    "surviving node (docs/operating/recovery.md). If no node has data, restart all nodes with "
+    "--bootstrap, and use --import_rdb to restore a backup.";
 constexpr char kBootstrapAdvice[] =
-    "If the cluster exists, start its members, and check --peers and this node's volume. For a new "
-    "cluster, start all nodes in --peers with --bootstrap. If all data are lost, add a backup in "
-    "--import_rdb (docs/operating/backup.md).";
+    "If the cluster already exists, start its members, and check --peers and this node's volume. "
+    "To create a new cluster, start all nodes in --peers with --bootstrap. If all data is lost, "
+    "also use --import_rdb to restore a backup (docs/operating/backup.md).";
 constexpr char kFoundersAdvice[] =
-    "A new cluster needs all nodes in --peers to run, with empty data directories, and with the "
-    "same --peers, --bootstrap and --import_rdb.";
+    "To bootstrap a cluster, all nodes in --peers must be running, have empty data directories, "
+    "and use the same --peers, --bootstrap and --import_rdb settings.";
 constexpr char kOtherClusterAdvice[] =
-    "If these data are obsolete, as after a restore or --force_new_cluster, start this node with "
-    "an empty data directory. Otherwise check --peers and its volume.";
+    "If this data is obsolete (for example, after a restore or --force_new_cluster), start this "
+    "node with an empty data directory. Otherwise, check --peers and this node's volume.";
 constexpr char kTwoClustersAdvice[] =
-    "It joins none of them. If an address leads to another cluster, correct --peers or the name "
-    "server, and give each cluster its own --cluster_name. If a node has obsolete data, as after a "
-    "restore or --force_new_cluster, stop it or empty its data directory.";
+    "This node will not join any of them. If an address points to the wrong cluster, fix --peers "
+    "or DNS, and set a unique --cluster_name for each cluster. If a node has obsolete data (for "
+    "example, after a restore or --force_new_cluster), stop that node or empty its data directory.";
 
 // Hashes the --peers list, ignoring its order. Never 0, which means "may not found a cluster".
 uint64_t peer_list_digest(const std::vector<Address>& peers) {
@@ -54,12 +54,13 @@ const JoinReply* find(const std::vector<Joiner::Answer>& answers, JoinVerdict ve
 }
 
 std::string import_digest_text(const NodeDescription& description) {
-  return description.import_digest.empty() ? "none" : description.import_digest;
+  return description.import_digest.empty() ? "no file" : "digest " + description.import_digest;
 }
 
+// Returns a phrase that follows the name of the other node; empty if the files are the same.
 std::string import_file_mismatch(const NodeDescription& theirs, const NodeDescription& own) {
   if (theirs.import_digest == own.import_digest) return "";
-  return fmt::format("its file in --import_rdb is {}, and this node's is {}",
+  return fmt::format("has a different --import_rdb file (that node: {}; this node: {})",
                      import_digest_text(theirs), import_digest_text(own));
 }
 
@@ -71,16 +72,16 @@ Joiner::Joiner(Options options, storage::Identity identity)
       own_description_{.name = options_.name,
                        .member = options_.addresses,
                        .incarnation = identity_.incarnation,
-                       .cluster_id = identity_.cluster_id,
+                       .shard_id = identity_.shard_id,
                        .import_digest = identity_.has_cluster() ? identity_.import_digest
                                                                 : options_.import_digest,
                        .stays_learner = options_.stays_learner} {
   own_description_.member.id = identity_.has_cluster() ? identity_.node_id : 0;
 }
 
-void Joiner::on_cluster_seen(const std::string& cluster_id) {
-  if (cluster_id.empty()) return;
-  known_cluster_ = cluster_id;
+void Joiner::on_cluster_seen(const std::string& shard_id) {
+  if (shard_id.empty()) return;
+  known_cluster_ = shard_id;
   own_description_.peers_digest = 0;
 }
 
@@ -104,7 +105,7 @@ Decision Joiner::end_round(const std::vector<Answer>& answers, bool log_is_empty
 }
 
 Decision Joiner::ask_again(std::string_view why, std::string advice) const {
-  return {.what = fmt::format("{} has an empty data directory, and {}", own_description_.name, why),
+  return {.what = fmt::format("{} has an empty data directory and {}", own_description_.name, why),
           .advice = std::move(advice)};
 }
 
@@ -117,26 +118,27 @@ Decision Joiner::decide_as_member(const std::vector<Answer>& answers, bool log_i
   if (find(answers, JoinVerdict::kMember) != nullptr) return {.kind = Decision::Kind::kDone};
   const JoinReply* const other = find(answers, JoinVerdict::kOtherCluster);
   if (other == nullptr) return {};
-  // A node with an empty log discards its cluster id. If a founder's disk is wiped during the
+  // A node with an empty log discards its shard ID. If a founder's disk is wiped during the
   // founding, one node may have stored other founders than the rest, for a cluster without a
   // quorum.
   if (log_is_empty) {
     return {.kind = Decision::Kind::kSetAside,
-            .what = "this node has no data, and its peers belong to another cluster"};
+            .what = "this node has no data, and its peers belong to a different cluster or shard"};
   }
-  return {.what = fmt::format("{} has the data of cluster {}, but its peers belong to cluster {}",
-                              own_description_.name, identity_.cluster_id, other->from.cluster_id),
+  return {.what = fmt::format("{} has data from a different cluster or shard: its shard ID is {}, "
+                              "but its peers report shard ID {}",
+                              own_description_.name, identity_.shard_id, other->from.shard_id),
           .advice = kOtherClusterAdvice};
 }
 
 Decision Joiner::decide_as_empty_node(const std::vector<Answer>& answers) {
   std::map<std::string, std::vector<std::string>> clusters;  // the peers that name each
   for (size_t i = 0; i < answers.size(); ++i) {
-    if (!answers[i] || answers[i]->from.cluster_id.empty()) continue;
-    on_cluster_seen(answers[i]->from.cluster_id);
-    clusters[answers[i]->from.cluster_id].push_back(asked_peers_[i].to_string());
+    if (!answers[i] || answers[i]->from.shard_id.empty()) continue;
+    on_cluster_seen(answers[i]->from.shard_id);
+    clusters[answers[i]->from.shard_id].push_back(asked_peers_[i].to_string());
   }
-  own_description_.chosen_cluster_id = clusters.size() == 1 ? clusters.begin()->first : "";
+  own_description_.chosen_shard_id = clusters.size() == 1 ? clusters.begin()->first : "";
   if (known_cluster_.empty()) return try_founding(answers);
   if (clusters.size() > 1) {
     // A founder knows its cluster, which may need it for a quorum.
@@ -144,36 +146,39 @@ Decision Joiner::decide_as_empty_node(const std::vector<Answer>& answers) {
     leader_.reset();
     std::vector<std::string> parts;
     for (const auto& [id, peers] : clusters) {
-      parts.push_back(fmt::format("{} at {}", id, fmt::join(peers, " and ")));
+      parts.push_back(fmt::format("shard ID {} at {}", id, fmt::join(peers, " and ")));
     }
     return ask_again(
-        fmt::format("its peers belong to different clusters: {}", fmt::join(parts, "; ")),
+        fmt::format("cannot join because its peers belong to different clusters or shards: {}",
+                    fmt::join(parts, "; ")),
         kTwoClustersAdvice);
   }
   for (const JoinVerdict verdict : {JoinVerdict::kMember, JoinVerdict::kFounder}) {
     if (const JoinReply* answer = find(answers, verdict)) return enroll(*answer);
   }
   if (const JoinReply* answer = find(answers, JoinVerdict::kWait)) {
-    return ask_again("it is not added yet: " + answer->text,
-                     "It goes on asking. Each node needs a name and addresses of its own.");
+    return ask_again(
+        "has not been added to the cluster yet: " + answer->text,
+        "The node keeps retrying. Each node needs a unique name and unique addresses.");
   }
   if (const JoinReply* answer = find(answers, JoinVerdict::kAskLeader)) {
-    return ask_again(fmt::format("it has not reached the leader at {} yet", answer->text),
-                     "If that lasts, fix the network or the name server.");
+    return ask_again(fmt::format("has not been able to reach the leader at {} yet", answer->text),
+                     "If this persists, check the network and DNS.");
   }
-  return ask_again(fmt::format("cluster {} has no leader that could add it", known_cluster_),
+  return ask_again(fmt::format("is waiting to join, but the cluster (shard ID {}) has no leader",
+                               known_cluster_),
                    kQuorumAdvice);
 }
 
 Decision Joiner::enroll(const JoinReply& answer) const {
-  storage::Identity identity{.cluster_id = answer.from.cluster_id,
-                             .node_id = answer.id,
-                             .incarnation = identity_.incarnation};
+  storage::Identity identity{
+      .shard_id = answer.from.shard_id, .node_id = answer.id, .incarnation = identity_.incarnation};
   if (answer.verdict == JoinVerdict::kFounder) {
     if (const std::string other = import_file_mismatch(answer.from, own_description_);
         !other.empty()) {
       return ask_again(
-          fmt::format("{} has founded a cluster with it, but {}", answer.from.name, other),
+          fmt::format("cannot join as an initial member: {}, which bootstrapped the cluster, {}",
+                      answer.from.name, other),
           kFoundersAdvice);
     }
     identity.founders = answer.founders;
@@ -181,22 +186,25 @@ Decision Joiner::enroll(const JoinReply& answer) const {
     identity.import_pending = !identity.import_digest.empty();
   }
   return {.kind = Decision::Kind::kEnroll,
-          .what = fmt::format("{} is node {} of cluster {}", own_description_.name,
-                              identity.node_id, identity.cluster_id),
+          .what = fmt::format("{} joined the cluster as node {} (shard ID {})",
+                              own_description_.name, identity.node_id, identity.shard_id),
           .identity = std::move(identity)};
 }
 
-// Returns why the peer at `asked` can't found a cluster with this node; empty if it can.
+// Returns why the peer at `asked` cannot bootstrap a cluster with this node, as a phrase that
+// follows its address; empty if it can.
 std::string Joiner::validate_cofounder(const Address& asked, const Answer& answer) const {
-  if (!answer) return answer.error().text;
+  if (!answer) return fmt::format("did not respond ({})", answer.error().text);
   const NodeDescription& description = answer->from;
   // The peer must announce the address at which it was asked. An address that leads to different
   // nodes at different times, such as a load balancer's, could let each found its own cluster.
   if (peer_endpoint(description.member) != asked) {
-    return fmt::format("it announces {} instead", peer_endpoint(description.member).to_string());
+    return fmt::format("announces a different address ({})",
+                       peer_endpoint(description.member).to_string());
   }
-  if (description.peers_digest == 0) return "it may not found a cluster";
-  if (description.peers_digest != own_description_.peers_digest) return "it has other --peers";
+  if (description.peers_digest == 0) return "is not allowed to bootstrap a cluster";
+  if (description.peers_digest != own_description_.peers_digest)
+    return "has a different --peers list";
   return import_file_mismatch(description, own_description_);
 }
 
@@ -208,26 +216,30 @@ Decision Joiner::try_founding(const std::vector<Answer>& answers) {
   for (size_t i = 0; i < answers.size(); ++i) {
     if (!founding_obstacle_.empty() && answers[i]) continue;
     std::string why = validate_cofounder(asked_peers_[i], answers[i]);
-    if (why.empty() && !names.insert(answers[i]->from.name).second) why = "its name is used twice";
+    if (why.empty() && !names.insert(answers[i]->from.name).second) {
+      why = "has the same name as another node";
+    }
     if (why.empty()) descriptions.push_back(answers[i]->from);
-    if (!why.empty()) unfit.push_back(fmt::format("{} ({})", asked_peers_[i].to_string(), why));
+    if (!why.empty()) unfit.push_back(fmt::format("{} {}", asked_peers_[i].to_string(), why));
   }
-  const std::string missing = fmt::format("{}", fmt::join(unfit, ", "));
+  const std::string problems = fmt::format("{}", fmt::join(unfit, "; "));
   if (!founding_obstacle_.empty()) {
-    return ask_again(fmt::format("it has found no cluster{}. It founds none, because {}",
-                                 unfit.empty() ? ": all its peers are empty"
-                                               : ", with no answer from " + missing,
-                                 founding_obstacle_),
-                     kBootstrapAdvice);
+    return ask_again(
+        fmt::format("could not find an existing cluster: {}. It will not bootstrap a new cluster "
+                    "because {}",
+                    unfit.empty() ? "none of its peers belongs to a cluster" : problems,
+                    founding_obstacle_),
+        kBootstrapAdvice);
   }
-  if (!unfit.empty()) return ask_again("a new cluster needs " + missing, kFoundersAdvice);
+  if (!unfit.empty()) return ask_again("cannot bootstrap a cluster: " + problems, kFoundersAdvice);
   if (std::ranges::count(descriptions, own_description_) == 0) {
-    return ask_again("it is not in --peers, so it joins after those have founded the cluster",
-                     kFoundersAdvice);
+    return ask_again(
+        "is not listed in --peers; it will join after the listed nodes bootstrap the cluster",
+        kFoundersAdvice);
   }
   if (descriptions == before) return found(std::move(descriptions));
   last_round_founders_ = std::move(descriptions);
-  return ask_again("it is founding a cluster", kFoundersAdvice);
+  return ask_again("is bootstrapping a cluster", kFoundersAdvice);
 }
 
 Decision Joiner::found(std::vector<NodeDescription> founders) const {
@@ -246,8 +258,8 @@ Decision Joiner::found(std::vector<NodeDescription> founders) const {
   }
   identity = founder_identity(std::move(identity), flags, incarnations);
   return {.kind = Decision::Kind::kEnroll,
-          .what = fmt::format("{} founds cluster {} as node {}", own_description_.name,
-                              identity.cluster_id, identity.node_id),
+          .what = fmt::format("{} is bootstrapping a new cluster (shard ID {}) as node {}",
+                              own_description_.name, identity.shard_id, identity.node_id),
           .identity = std::move(identity)};
 }
 

@@ -38,7 +38,7 @@ class Joiner {
 
   const NodeDescription& description() const { return own_description_; }
   // A member of a cluster has contacted this node.
-  void on_cluster_seen(const std::string& cluster_id);
+  void on_cluster_seen(const std::string& shard_id);
 
   // Returns the peers to ask. `no_founding`: why this node may not found a cluster now; empty if it
   // may.

@@ -23,9 +23,9 @@ constexpr int64_t kClusterTimeOffUs = 5'000'000;
 
 // For these settings the leader's value takes precedence: the leader applies it before a command
 // enters the log, or writes it into the log. For all other settings each node uses its own value.
-constexpr std::array<std::string_view, 8> kSettingsTakenFromLeader = {
-    "digest_interval_s", "heartbeat_ms",        "max_entry_bytes", "session_replies",
-    "session_ttl_s",     "session_reply_bytes", "sessions_max",    "sessions_bytes_max"};
+constexpr std::array<std::string_view, 7> kSettingsTakenFromLeader = {
+    "digest_interval_s",   "heartbeat_ms", "max_entry_bytes",   "session_ttl_s",
+    "session_reply_bytes", "sessions_max", "sessions_bytes_max"};
 
 using MemberStatuses = std::vector<const MemberStatus*>;
 
@@ -49,15 +49,15 @@ void diagnose_flushes(const MemberStatuses& members, std::vector<Finding>& all) 
       {Severity::kNote, Rule::kFlush, 0,
        fmt::format("A flush deleted {} {} ago, at log index {}.", plural(report.flush_keys, "key"),
                    duration_text(report.flush_age_s * 1'000'000), report.flush_index),
-       fmt::format("If that was a mistake, run on the machine of {}: raftkv-cli restore {} "
-                   "--before_index {} --out undo.rdb && raftkv-cli import undo.rdb "
-                   "(docs/operating/deleted-by-mistake.md).",
+       fmt::format("If that was a mistake, see docs/operating/deleted-by-mistake.md. To undo the "
+                   "flush, run this on {}'s machine: raftkv-cli restore {} --before_index {} --out "
+                   "undo.rdb && raftkv-cli import undo.rdb",
                    node_name((*member)->id), report.data_dir, report.flush_index)});
 }
 
 std::string describe_late_backup(const BackupStatus& backup) {
   std::string text =
-      backup.age_s ? fmt::format("The backup at {} is {} old, and only {} are allowed.",
+      backup.age_s ? fmt::format("The backup at {} is {} old, which exceeds its maximum age of {}.",
                                  backup.location, duration_text(*backup.age_s * 1'000'000),
                                  duration_text(backup.max_age_s * 1'000'000))
                    : fmt::format("Nothing can be restored from the backup at {}.", backup.location);
@@ -67,33 +67,35 @@ std::string describe_late_backup(const BackupStatus& backup) {
 
 Finding describe_failing_backup(const BackupStatus& backup) {
   const auto warning = [&](std::string what, std::string_view advice) -> Finding {
-    return {Severity::kWarning, Rule::kBackup, 0, std::move(what),
-            fmt::format("{} If this backup was ended on purpose: raftkv-cli backup end --to {}",
-                        advice, backup.location)};
+    return {
+        Severity::kWarning, Rule::kBackup, 0, std::move(what),
+        fmt::format("{} If you stopped this backup on purpose, run: raftkv-cli backup end --to {}",
+                    advice, backup.location)};
   };
   constexpr std::string_view kReadOutput =
-      "Check that raftkv-cli backup runs, and read its output: journalctl -u raftkv-backup.";
+      "Check that 'raftkv-cli backup' is running, and read its output (journalctl -u "
+      "raftkv-backup).";
   if (backup.is_late()) return warning(describe_late_backup(backup), kReadOutput);
   if (!backup.failure.empty()) {
     return warning(
-        fmt::format("The backup at {} has failed its verification: {}.", backup.location,
-                    backup.failure),
-        "Let raftkv-cli backup take a new snapshot, then run raftkv-cli backup verify again.");
+        fmt::format("The backup at {} failed verification: {}.", backup.location, backup.failure),
+        "Take a new backup with 'raftkv-cli backup', then run 'raftkv-cli backup verify' again.");
   }
   if (!backup.lost_age_s) {
-    return warning(fmt::format("The backup at {} has reported errors for {}. The last one was: {}.",
-                               backup.location, duration_text(backup.problem_age_s * 1'000'000),
-                               backup.problem),
-                   kReadOutput);
+    return warning(
+        fmt::format("The backup at {} has been reporting errors for {}. The last error was: {}.",
+                    backup.location, duration_text(backup.problem_age_s * 1'000'000),
+                    backup.problem),
+        kReadOutput);
   }
   return {Severity::kWarning, Rule::kBackup, 0,
-          fmt::format("The backup at {} has lost files within its retention period. The newest "
-                      "moment that can no longer be restored is at least {} old.",
+          fmt::format("The backup at {} is missing files that are still within its retention "
+                      "period. All affected restore points are at least {} old.",
                       backup.location, duration_text(*backup.lost_age_s * 1'000'000)),
-          fmt::format("raftkv-cli backup list {0} shows what remains. Check for an expiry rule or "
-                      "a cleanup job that deletes files there, and put the files back if you can. "
-                      "To accept the loss, run raftkv-cli backup end --to {0}; the next backup "
-                      "registers the location again.",
+          fmt::format("Run 'raftkv-cli backup list {0}' to see what remains. Check whether a "
+                      "lifecycle rule or cleanup job is deleting files there, and put the files "
+                      "back if you can. To accept the loss, run 'raftkv-cli backup end --to {0}'. "
+                      "Monitoring of this location resumes with the next backup.",
                       backup.location)};
 }
 
@@ -114,10 +116,11 @@ void diagnose_backup(const ClusterStatus& cluster, std::vector<Finding>& all) {
                backup.max_age_s < kContinuousMaxAgeS) {
       all.push_back(
           {Severity::kNote, Rule::kBackup, 0,
-           fmt::format("The backup at {} reaches back {}, but has {}. The newest ended {} ago.",
-                       backup.location, duration_text(backup.window_s.value_or(0) * 1'000'000),
-                       plural(backup.gaps, "gap"), duration_text(*backup.continuous_s * 1'000'000)),
-           "raftkv-cli backup list shows the periods that can be restored."});
+           fmt::format(
+               "The backup at {} goes back {}, but has {}. The most recent gap ended {} ago.",
+               backup.location, duration_text(backup.window_s.value_or(0) * 1'000'000),
+               plural(backup.gaps, "gap"), duration_text(*backup.continuous_s * 1'000'000)),
+           "Run 'raftkv-cli backup list' to see which time ranges can be restored."});
     }
   }
 }
@@ -132,18 +135,18 @@ void diagnose_voters(const ClusterStatus& cluster, std::vector<Finding>& all) {
     return;
   }
   if (cluster.members.size() == 1 && cluster.listed_nodes > 1) {
-    all.push_back(
-        {Severity::kNote, Rule::kAlone, 0,
-         fmt::format("{} is the only member, although its --cluster lists {} nodes.",
-                     node_name(cluster.self), cluster.listed_nodes),
-         "That flag applies only at the first start. Start the other nodes with --join and "
-         "empty data directories, and run raftkv-cli members add."});
+    all.push_back({Severity::kNote, Rule::kAlone, 0,
+                   fmt::format("{} is the only member, although its --cluster flag lists {} nodes.",
+                               node_name(cluster.self), cluster.listed_nodes),
+                   "--cluster applies only when a node first starts. Start the other nodes with "
+                   "--join and empty data directories, then run 'raftkv-cli members add'."});
   }
   if (voters % 2 == 0 && voters != 0) {
-    all.push_back({Severity::kNote, Rule::kEvenVoters, 0,
-                   fmt::format("{} voters survive the loss of no more nodes than {} would.", voters,
-                               voters - 1),
-                   "Add or remove one."});
+    all.push_back(
+        {Severity::kNote, Rule::kEvenVoters, 0,
+         fmt::format("A cluster with {} voters tolerates no more failures than a cluster with {}.",
+                     voters, voters - 1),
+         "Add or remove a voter to get an odd number."});
   }
   std::map<std::string, std::vector<uint64_t>> machines;
   for (const MemberStatus& member : cluster.members) {
@@ -155,11 +158,12 @@ void diagnose_voters(const ClusterStatus& cluster, std::vector<Finding>& all) {
   for (const auto& [machine, ids] : machines) {
     if (ids.size() < 2 || ids.size() <= may_fail) continue;
     const bool everyone = ids.size() == voters;
-    all.push_back({Severity::kNote, Rule::kOneMachine, 0,
-                   fmt::format("{} run on one machine: if it fails, nothing can be {}.",
-                               everyone ? "All voters" : node_names(ids),
-                               everyone ? "read or written" : "written"),
-                   "That is fine for a trial. Otherwise give each node a machine of its own."});
+    all.push_back(
+        {Severity::kNote, Rule::kOneMachine, 0,
+         fmt::format("{} run on the same machine. If that machine fails, {} will be unavailable.",
+                     everyone ? "All voters" : node_names(ids),
+                     everyone ? "reads and writes" : "writes"),
+         "This is fine for testing. In production, run each node on its own machine."});
   }
 }
 
@@ -177,14 +181,15 @@ void diagnose_links(const ClusterStatus& cluster, const MemberStatuses& members,
     std::vector<uint64_t> unreachable_peers = member->report->unreachable_peers;
     std::erase_if(unreachable_peers, std::not_fn(matters));
     if (unreachable_peers.empty() || !matters(member->id)) continue;
-    text += fmt::format("{}{} can't reach {}", text.empty() ? "" : "; ", node_name(member->id),
+    text += fmt::format("{}{} cannot reach {}", text.empty() ? "" : "; ", node_name(member->id),
                         node_names(unreachable_peers));
   }
   if (text.empty()) return;
-  all.push_back({Severity::kWarning, Rule::kLink, 0,
-                 text + ". If the leader fails, the others may be unable to elect a new one.",
-                 "Check that these nodes reach each other's peer ports and have the same "
-                 "--cluster_secret_file. Their logs say why they have no connection."});
+  all.push_back(
+      {Severity::kWarning, Rule::kLink, 0,
+       text + ". If the leader fails, the remaining nodes may be unable to elect a new leader.",
+       "Check that these nodes can reach each other's peer ports and have the same "
+       "--cluster_secret_file. Their logs show why the connection is failing."});
 }
 
 void compare_releases(const MemberStatuses& members, std::vector<Finding>& all) {
@@ -195,7 +200,7 @@ void compare_releases(const MemberStatuses& members, std::vector<Finding>& all) 
     if (member->report->release == first->report->release) continue;
     all.push_back(
         {Severity::kNote, Rule::kReleases, 0,
-         fmt::format("{} runs release {}, {} runs {}.", node_name(first->id),
+         fmt::format("{} is running release {}, but {} is running {}.", node_name(first->id),
                      first->report->release, node_name(member->id), member->report->release),
          "Install the same release on all nodes."});
     return;
@@ -214,19 +219,21 @@ void diagnose_upgrade(const ClusterStatus& cluster, std::vector<Finding>& all) {
     if (link.current() != nullptr && link.summary->supported_version > versions.cluster) continue;
     return all.push_back(
         {Severity::kNote, Rule::kUpgrade, 0,
-         fmt::format("An upgrade is unfinished: shard {} has cluster version {}, and not all nodes "
-                     "of shard {} are known to support a newer one.",
+         fmt::format("An upgrade is unfinished: shard {} is at cluster version {}, and some nodes "
+                     "of shard {} may not support a newer version yet.",
                      cluster.shard.number, versions.cluster, link.shard),
-         "Start the new release on all nodes of all shards. Then: raftkv-cli upgrade finish"});
+         "Start the new release on every node of every shard, then run 'raftkv-cli upgrade "
+         "finish'."});
   }
   all.push_back(
       {Severity::kNote, Rule::kUpgrade, 0,
-       fmt::format("An upgrade is unfinished: the cluster has version {}, and {} could use a newer "
-                   "one. New commands are refused, and each node can still roll back.",
+       fmt::format("An upgrade is unfinished: the cluster version is {}, but {} can support a "
+                   "newer version. Commands added in the new release are refused, and any node can "
+                   "still be rolled back.",
                    versions.cluster, others.empty() ? "all nodes" : node_names(newer)),
-       fmt::format("{}: raftkv-cli upgrade finish",
-                   others.empty() ? "To keep the new release"
-                                  : "Start the new release on " + node_names(others) + ". Then")});
+       fmt::format("{} run 'raftkv-cli upgrade finish'.",
+                   others.empty() ? "To keep the new release,"
+                                  : "Start the new release on " + node_names(others) + ", then")});
 }
 
 // The eviction policy is replicated, so it is not compared: a member with another value only lags.
@@ -250,11 +257,11 @@ void compare_settings(const MemberStatuses& members, std::vector<Finding>& all) 
     const bool access = name == "requirepass" || name == "protected-mode" || name.contains("tls");
     const bool leaders =
         std::ranges::find(kSettingsTakenFromLeader, name) != kSettingsTakenFromLeader.end();
-    all.push_back(
-        {access ? Severity::kWarning : Severity::kNote, Rule::kSettings, 0,
-         fmt::format("The setting {} is not the same on all nodes: {}.", name, text),
-         fmt::format("Give it the same value everywhere: {}.",
-                     leaders ? "the leader's value takes precedence" : "each node uses its own")});
+    all.push_back({access ? Severity::kWarning : Severity::kNote, Rule::kSettings, 0,
+                   fmt::format("The setting {} differs between nodes: {}.", name, text),
+                   fmt::format("Set the same value on all nodes. Until then, {}.",
+                               leaders ? "the leader's value takes precedence"
+                                       : "each node uses its own value")});
   }
 }
 
@@ -271,11 +278,11 @@ void compare_clocks(const MemberStatuses& members, std::vector<Finding>& all) {
     const int64_t ahead_us = member->clock_us - right.clock_us;
     if (std::abs(ahead_us) < kClockSkewWarningUs) continue;
     all.push_back({Severity::kWarning, Rule::kClock, member->id,
-                   fmt::format("The clock of {} is {:.1f} s {} that of {}.", node_name(member->id),
+                   fmt::format("{}'s clock is {:.1f} s {} {}'s clock.", node_name(member->id),
                                static_cast<double>(std::abs(ahead_us)) / 1e6,
                                ahead_us > 0 ? "ahead of" : "behind", node_name(right.id)),
-                   "Synchronize the clocks with NTP (timedatectl). The cluster's time follows the "
-                   "clocks of a quorum."});
+                   "Synchronize the clocks with NTP (timedatectl). The cluster's time is derived "
+                   "from the clocks of a majority of the voters."});
   }
 }
 
@@ -292,17 +299,16 @@ void diagnose_proxies(const ClusterStatus& cluster, const MemberStatuses& member
   }
   if (failing.empty() || cluster.leader == 0) return;
   const std::string leader = node_name(cluster.leader);
-  all.push_back(
-      {Severity::kError, Rule::kProxy, failing.size() == 1 ? failing[0] : 0,
-       fmt::format("{} can't open a new connection to the leader, {}, for the clients of the "
-                   "standalone port ({}).",
-                   node_names(failing), leader, last->proxy_error),
-       last->proxy_lacks_secret
-           ? "Give all nodes the same --cluster_secret_file (compare with sha256sum). No restart "
-             "is needed."
-           : fmt::format("Let new connections through to the peer port of {}: check the firewalls "
-                         "and that node's log.",
-                         leader)});
+  all.push_back({Severity::kError, Rule::kProxy, failing.size() == 1 ? failing[0] : 0,
+                 fmt::format("{} cannot open new connections to the leader, {} ({}). New clients "
+                             "on the standalone port cannot be proxied.",
+                             node_names(failing), leader, last->proxy_error),
+                 last->proxy_lacks_secret
+                     ? "Use the same --cluster_secret_file on all nodes (compare the files with "
+                       "sha256sum). No restart is needed."
+                     : fmt::format("Make sure that {}'s peer port accepts new connections: check "
+                                   "the firewalls and that node's log.",
+                                   leader)});
 }
 
 // Warns of nodes on which the user `operator` can log in, and of nodes that serve the network
@@ -314,17 +320,17 @@ void diagnose_access(const MemberStatuses& members, std::vector<Finding>& all) {
     if (!member->report->admits_operator) continue;
     all.push_back(
         {Severity::kWarning, Rule::kOperator, member->id,
-         fmt::format("The user operator can log in on the machine of {}, with all permissions.",
+         fmt::format("The user 'operator' can log in from {}'s machine with full permissions.",
                      node_name(member->id)),
-         "If nobody is locked out any more, remove the file operator_password from its data "
-         "directory, and send the node SIGHUP."});
+         "Once normal access is restored, remove the operator_password file from the node's data "
+         "directory and send SIGHUP to the node."});
   }
   if (open.empty()) return;
   const bool one = open.size() == 1;
   all.push_back({Severity::kWarning, Rule::kOpen, one ? open[0] : 0,
-                 fmt::format("{} {} everybody in {} network read and delete all data: no password "
+                 fmt::format("{} {} anyone on {} network to read and delete all data: no password "
                              "is required, and protected mode is off.",
-                             node_names(open), one ? "lets" : "let", one ? "its" : "their"),
+                             node_names(open), one ? "allows" : "allow", one ? "its" : "their"),
                  "Set a password (--requirepass_file)."});
 }
 
@@ -338,12 +344,11 @@ void diagnose_open_files(const MemberStatuses& members, std::vector<Finding>& al
     if (fit != 0 && fit < wanted) short_of_files[{fit, wanted}].push_back(member->id);
   }
   for (const auto& [clients, ids] : short_of_files) {
-    all.push_back(
-        {Severity::kNote, Rule::kOpenFiles, ids.size() == 1 ? ids[0] : 0,
-         fmt::format("The open-file limit of {} allows only {} of {} clients (maxclients).",
-                     node_names(ids), clients.first, clients.second),
-         "Raise the limit on open files (LimitNOFILE= of a systemd unit, --ulimit "
-         "nofile= of docker), or lower maxclients."});
+    all.push_back({Severity::kNote, Rule::kOpenFiles, ids.size() == 1 ? ids[0] : 0,
+                   fmt::format("The open-file limit on {} allows only {}, but maxclients is {}.",
+                               node_names(ids), plural(clients.first, "client"), clients.second),
+                   "Increase the open-file limit (LimitNOFILE= in a systemd unit, --ulimit nofile= "
+                   "in Docker), or decrease maxclients."});
   }
 }
 
@@ -374,19 +379,18 @@ void diagnose_memory(const ClusterStatus& cluster, const MemberStatuses& members
   const bool has_room = used <= limit / 10 * 9 || policy.starts_with("allkeys-");
   if (!refused && (has_room || policy != "noeviction")) return;
   const std::string taken =
-      fmt::format("The data take {} of the {} that {} allows", human_bytes(used),
+      fmt::format("The dataset uses {} of the {} allowed by maxmemory on {}", human_bytes(used),
                   human_bytes(limit), node_name(smallest->id));
   if (has_room) {
-    return all.push_back(
-        {Severity::kWarning, Rule::kMemory, 0,
-         taken + ". A command was just refused, because it needs too much memory.",
-         "Send smaller commands, or raise the limit that the client's error names: "
-         "maxmemory or maxmemory-clients, on all nodes."});
+    return all.push_back({Severity::kWarning, Rule::kMemory, 0,
+                          taken + ". A command was just refused because it needed too much memory.",
+                          "Send smaller commands, or increase the limit named in the client's "
+                          "error (maxmemory or maxmemory-clients) on all nodes."});
   }
   const bool full = refused || used >= limit;
   all.push_back({full ? Severity::kError : Severity::kWarning, Rule::kMemory, 0,
-                 taken + (full ? ": writes that need memory are refused." : "."),
-                 "Delete data, or raise maxmemory, on all nodes that have less than you need."});
+                 taken + (full ? ": writes that need more memory are refused." : "."),
+                 "Delete data, or increase maxmemory on every node where it is too low."});
 }
 
 }  // namespace
@@ -410,18 +414,19 @@ void diagnose_cluster_time(const ClusterStatus& cluster, const MemberStatuses& m
   if (distances_us[quorum - 1] < kClusterTimeOffUs) return;
   const double off_s = static_cast<double>(distances_us[quorum - 1]) / 1e6;
   all.push_back({Severity::kWarning, Rule::kClusterTime, 0,
-                 fmt::format("The cluster's time is {:.0f} s {} the voters' clocks: EXPIREAT and "
-                             "new stream IDs are off by that much.",
+                 fmt::format("The cluster's time is {:.0f} s {} the voters' clocks, so EXPIREAT "
+                             "and new stream IDs are off by that amount.",
                              off_s, sign > 0 ? "ahead of" : "behind"),
-                 "If these clocks are right, send RAFT.RESETCLOCK CONFIRM to the leader. If they "
-                 "are wrong, set them (timedatectl)."});
+                 "If the voters' clocks are correct, send RAFT.RESETCLOCK CONFIRM to the leader. "
+                 "Otherwise, correct the clocks (timedatectl)."});
 }
 
 void compare_members(const ClusterStatus& cluster, std::vector<Finding>& all) {
   const MemberStatuses members = reporting_members(cluster);
   if (cluster.data_undecided != 0) {
-    all.push_back({Severity::kError, Rule::kData, 0, "No majority of the nodes has the same data.",
-                   "See *When data differ* in docs/operating/recovery.md."});
+    all.push_back({Severity::kError, Rule::kData, 0,
+                   "The nodes' data has diverged, and no majority of the nodes has the same data.",
+                   "See *When data diverges* in docs/operating/recovery.md."});
   }
   diagnose_links(cluster, members, all);
   diagnose_proxies(cluster, members, all);
@@ -460,7 +465,7 @@ std::string duration_text(uint64_t us) {
 }
 
 std::string silence_text(uint64_t us) {
-  return us < 1'000'000 ? "not answered" : "not answered for " + duration_text(us);
+  return us < 1'000'000 ? "not responded" : "not responded for " + duration_text(us);
 }
 
 }  // namespace raftkv::server

@@ -4,6 +4,7 @@
 
 #include <utility>
 
+#include "base/plural.h"
 #include "server/command/info/info.h"
 #include "server/health/membership_text.h"
 #include "server/health/rules.h"
@@ -17,9 +18,9 @@ constexpr uint64_t kLeaderlessReportMinUs = 100'000;
 
 std::string why_leader_stepped_down(const raft::Status& status, raft::Term led_in) {
   if (status.term > led_in)
-    return fmt::format("another node stands for election in term {}", status.term);
-  if (status.durable < status.last) return "its disk did not finish a sync in time";
-  return "no quorum answered it in time";
+    return fmt::format("another node started an election in term {}", status.term);
+  if (status.durable < status.last) return "its disk did not complete an fsync in time";
+  return "a quorum did not respond in time";
 }
 
 }  // namespace
@@ -36,20 +37,20 @@ void EventWatch::on_leadership(const raft::Status& status, uint64_t now_us) {
   // No leader talks to a node that was removed, and that is no failure.
   if (!members_.empty() && status.leader == 0 && !member_with_id(members_, status.id)) return;
   if (before != 0 && status.term > led_in && status.term == transfer_term_) {
-    report_(
-        Severity::kNote, "leadership",
-        fmt::format("n{}{} hands over its leadership: it has asked for the election in term {}.",
-                    before, before == status.id ? ", this node," : "", status.term));
+    report_(Severity::kNote, "leadership",
+            fmt::format("n{}{} is transferring leadership, which triggered an election in term {}.",
+                        before, before == status.id ? " (this node)" : "", status.term));
   } else if (before == status.id) {
     report_(Severity::kWarning, "leadership",
-            fmt::format("This node does not lead any more: {}.",
+            fmt::format("This node is no longer the leader: {}.",
                         why_leader_stepped_down(status, led_in)));
   } else if (before != 0 && status.leader == 0) {
-    report_(Severity::kWarning, "leadership",
-            status.term > led_in
-                ? fmt::format("A node stands for election in term {}; n{} led before.", status.term,
-                              before)
-                : fmt::format("n{}, the leader, is silent: an election follows.", before));
+    report_(
+        Severity::kWarning, "leadership",
+        status.term > led_in
+            ? fmt::format("A node started an election in term {}; the previous leader was n{}.",
+                          status.term, before)
+            : fmt::format("The leader, n{}, is not responding; an election will follow.", before));
   }
   if (status.leader == 0) {
     if (before != 0) leader_lost_at_us_ = now_us;
@@ -62,8 +63,8 @@ void EventWatch::on_leadership(const raft::Status& status, uint64_t now_us) {
                         static_cast<double>(now_us - leader_lost_at_us_) / 1e6)
           : "";
   report_(Severity::kGood, "leadership",
-          fmt::format("n{}{} leads in term {}{}.", status.leader,
-                      status.leader == status.id ? ", this node," : "", status.term, pause));
+          fmt::format("n{}{} is the leader in term {}{}.", status.leader,
+                      status.leader == status.id ? " (this node)" : "", status.term, pause));
 }
 
 void EventWatch::on_membership(const MembershipStatus& membership,
@@ -94,8 +95,8 @@ void EventWatch::report_slow_turn(uint64_t us, uint64_t now_us) {
   if (turn_reported_us_ != 0 && now_us < turn_reported_us_ + kRepeatIntervalUs) return;
   turn_reported_us_ = now_us;
   report_(Severity::kWarning, "slow",
-          fmt::format("For {} ms the event loop was blocked, and all clients waited. Look for a "
-                      "slow command (SLOWLOG) or an overloaded CPU.",
+          fmt::format("The event loop was blocked for {} ms, delaying all clients. Look for a slow "
+                      "command (SLOWLOG) or an overloaded CPU.",
                       us / 1000));
 }
 
@@ -134,16 +135,17 @@ void EventWatch::report_slow_syncs(const DiskStats& disk, uint64_t now_us) {
   const uint64_t news = slow - std::exchange(slow_syncs_, slow);
   sync_reported_us_ = now_us;
   report_(Severity::kWarning, "slow",
-          fmt::format("The slowest sync of the log took {} ms; {} took over {} ms.",
-                      std::exchange(slowest_sync_us_, 0) / 1000, news, kSlowSyncOrTurnUs / 1000));
+          fmt::format("The slowest log fsync took {} ms ({} took over {} ms).",
+                      std::exchange(slowest_sync_us_, 0) / 1000, plural(news, "fsync"),
+                      kSlowSyncOrTurnUs / 1000));
 }
 
 void EventWatch::on_flush(std::string_view command, std::string_view client, raft::Index index,
                           uint64_t now_us) {
   if (flush_count_++ == 0) {
-    first_flush_text_ = fmt::format("All keys{} were deleted: {}{}{} at log index {}",
-                                    command == "FLUSHDB" ? " of one database" : "", command,
-                                    client.empty() ? "" : " by the client ", client, index);
+    first_flush_text_ = fmt::format("All keys{} were deleted by {}{}{} at log index {}",
+                                    command == "FLUSHDB" ? " in one database" : "", command,
+                                    client.empty() ? "" : " from client ", client, index);
   }
   report_flushes(now_us);
 }
@@ -155,8 +157,9 @@ void EventWatch::report_flushes(uint64_t now_us) {
     return;
   flush_reported_us_ = now_us;
   report_(Severity::kWarning, "data",
-          fmt::format("{}{}.", first_flush_text_,
-                      flush_count_ == 1 ? "" : fmt::format(", the first of {}", flush_count_)));
+          fmt::format(
+              "{}{}.", first_flush_text_,
+              flush_count_ == 1 ? "" : fmt::format(" (the first of {} flushes)", flush_count_)));
   flush_count_ = 0;
 }
 
@@ -168,13 +171,12 @@ void EventWatch::on_members(const ClusterStatus& cluster) {
     const uint64_t differed_s = member.report->differed_s;
     uint64_t& known = differed_s_.try_emplace(member.id, differed_s).first->second;
     if (std::exchange(known, differed_s) == differed_s || differed_s == 0) continue;
-    report_(
-        Severity::kError, "data",
-        fmt::format("The data of n{0} differed from the others'. n{0} discards them, and gets the "
-                    "leader's data. What was read from n{0} before may have been wrong. Its own "
-                    "events say how the data differed. Look for the cause: memory, disk, or a bug "
-                    "in RaftKV.",
-                    member.id));
+    report_(Severity::kError, "data",
+            fmt::format("n{0}'s data diverged from the other nodes. n{0} is discarding its data "
+                        "and resyncing from the leader. Earlier reads from n{0} may have returned "
+                        "wrong results. See the event log on n{0} for details. Investigate the "
+                        "cause: faulty memory, a faulty disk, or a bug in RaftKV.",
+                        member.id));
   }
 }
 
@@ -182,7 +184,7 @@ void EventWatch::on_shards(const ClusterStatus& cluster) {
   const ShardStatus& now = cluster.shard;
   const std::optional<ShardStatus> before = std::exchange(shard_, now);
   if (!before) return;
-  // A cluster that waits to join, or has never had another shard, has no slots to compare.
+  // A shard that waits to join, or has never had another shard, has no slots to compare.
   if (before->record.number != 0) report_slots(before->record, now.record);
   if (before->phase != now.phase) {
     report_(now.phase == ShardPhase::kDetached ? Severity::kError : Severity::kNote, "shards",
@@ -193,9 +195,10 @@ void EventWatch::on_shards(const ClusterStatus& cluster) {
   for (const ShardLink& link : other_shards(cluster)) {
     if (link.is_silent()) {
       if (silent_shards_.insert(link.shard).second)
-        report_(Severity::kWarning, "shards", fmt::format("Shard {} does not answer.", link.shard));
+        report_(Severity::kWarning, "shards",
+                fmt::format("Shard {} is not responding.", link.shard));
     } else if (link.heard && silent_shards_.erase(link.shard) != 0) {
-      report_(Severity::kGood, "shards", fmt::format("Shard {} answers again.", link.shard));
+      report_(Severity::kGood, "shards", fmt::format("Shard {} is responding again.", link.shard));
     }
   }
 }
@@ -208,18 +211,18 @@ void EventWatch::report_slots(const ShardRecord& before, const ShardRecord& now)
   const SlotSet lost = before.owned() - now.owned();
   for (const auto& [other, info] : now.topology.shards) {
     if (const SlotSet slots = gained & before.topology.slots.slots_of(other); !slots.empty())
-      report(fmt::format("has taken over {} from shard {}", slots_text(slots), other));
+      report(fmt::format("took over {} from shard {}", slots_text(slots), other));
     if (const SlotSet slots = lost & now.topology.slots.slots_of(other); !slots.empty())
-      report(fmt::format("has handed off {} to shard {}", slots_text(slots), other));
+      report(fmt::format("handed off {} to shard {}", slots_text(slots), other));
   }
   if (before.import_epoch != now.import_epoch || before.importing != now.importing) {
     if (const SlotSet aborted = before.importing - gained; !aborted.empty())
-      report("has aborted the import of " + slots_text(aborted));
-    if (!now.importing.empty()) report("imports " + slots_text(now.importing));
+      report("aborted the import of " + slots_text(aborted));
+    if (!now.importing.empty()) report("started importing " + slots_text(now.importing));
   }
-  if (before.trimming != now.trimming) {
-    report(fmt::format("{} the keys of slots that it does not own",
-                       now.trimming ? "deletes" : "has deleted"));
+  if (before.cleaning != now.cleaning) {
+    report(fmt::format("{} cleaning up keys in slots that it does not own",
+                       now.cleaning ? "started" : "finished"));
   }
 }
 

@@ -68,7 +68,7 @@ size_t tolerable_failure_count(const ClusterStatus& cluster, const Quorum& quoru
   return quorum.writable - std::min(quorum.writable, quorum.majority());
 }
 
-// "n3 has not answered for 12 s": the time is that of the member that was heard last.
+// "n3 has not responded for 12 s": the time is that of the member that was heard last.
 std::string silent_members_text(const std::vector<const MemberStatus*>& silent) {
   uint64_t shortest_us = UINT64_MAX;
   for (const MemberStatus* member : silent) shortest_us = std::min(shortest_us, member->silent_us);
@@ -78,7 +78,7 @@ std::string silent_members_text(const std::vector<const MemberStatus*>& silent) 
 }
 
 std::string outage_effect_text(const ClusterStatus& cluster) {
-  return fmt::format("Nothing can be read or written through {}.", node_name(cluster.self));
+  return fmt::format("{} cannot serve reads or writes.", node_name(cluster.self));
 }
 
 // The finding for a quorum that is lost because voters have lost their data directories; nullopt if
@@ -97,13 +97,13 @@ std::optional<Finding> diagnose_quorum_data_loss(const ClusterStatus& cluster, c
                   one ? "has lost its data directory" : "have lost their data directories",
                   silent.empty() ? "" : ", and " + silent_members_text(silent),
                   outage_effect_text(cluster)),
-      fmt::format(
-          "{}If the original directory of {}{} still exists, start the node with it. Only if "
-          "a majority is permanently lost: raftkv-server --force_new_cluster on {}, which "
-          "can lose acknowledged writes (docs/operating/recovery.md).",
-          silent.empty() ? "" : fmt::format("Start {}. ", member_names_text(silent)),
-          one ? "" : "one of ", member_names_text(lost),
-          quorum.answering == 1 ? node_name(cluster.self) : "one remaining node")};
+      fmt::format("{}If the original data directory of {}{} still exists, start the node with that "
+                  "directory. As a last resort, if a majority of the nodes is permanently lost, "
+                  "run 'raftkv-server --force_new_cluster' on {}; this can lose acknowledged "
+                  "writes (docs/operating/recovery.md).",
+                  silent.empty() ? "" : fmt::format("Start {}. ", member_names_text(silent)),
+                  one ? "" : "one of ", member_names_text(lost),
+                  quorum.answering == 1 ? node_name(cluster.self) : "one surviving node")};
 }
 
 Finding no_quorum_finding(const ClusterStatus& cluster, const Quorum& quorum) {
@@ -126,12 +126,13 @@ Finding no_quorum_finding(const ClusterStatus& cluster, const Quorum& quorum) {
       missing == voters.size()
           ? member_names_text(voters)
           : fmt::format("{} of {}", node_count_text(missing, false), member_names_text(voters));
-  return {Severity::kError, Rule::kMajority, 0,
-          fmt::format("No quorum: {}. {}", silent_members_text(voters), effect),
-          fmt::format("Start {}, or fix the network between the nodes. Only if a majority is "
-                      "permanently lost: raftkv-server --force_new_cluster, which can lose "
-                      "acknowledged writes (docs/operating/recovery.md).",
-                      who)};
+  return {
+      Severity::kError, Rule::kMajority, 0,
+      fmt::format("No quorum: {}. {}", silent_members_text(voters), effect),
+      fmt::format("Start {}, or fix the network between the nodes. As a last resort, if a majority "
+                  "of the nodes is permanently lost, use 'raftkv-server --force_new_cluster'; this "
+                  "can lose acknowledged writes (docs/operating/recovery.md).",
+                  who)};
 }
 
 // Detects a partition: other members follow a leader that this node can't reach. Nothing if there
@@ -146,12 +147,13 @@ std::optional<Finding> diagnose_self_isolated(const ClusterStatus& cluster) {
   if (follower == cluster.members.end()) return std::nullopt;
   const std::string self = node_name(cluster.self);
   const std::string leader = node_name(follower->report->leader);
-  return Finding{Severity::kWarning, Rule::kCutOff, cluster.self,
-                 fmt::format("{} has not heard the leader, {}, for {}. Nothing can be read or "
-                             "written through {}.",
-                             self, leader, duration_text(cluster.leaderless_us), self),
-                 fmt::format("Fix the network between {} and {}. The other nodes keep serving.",
-                             self, leader)};
+  return Finding{
+      Severity::kWarning, Rule::kCutOff, cluster.self,
+      fmt::format(
+          "{} has had no contact with the leader, {}, for {}. {} cannot serve reads or writes.",
+          self, leader, duration_text(cluster.leaderless_us), self),
+      fmt::format("Fix the network between {} and {}. The other nodes are still serving clients.",
+                  self, leader)};
 }
 
 // Detects a leader that responds, but whose writes are stalled.
@@ -164,15 +166,17 @@ std::optional<Finding> diagnose_stalled_writes(const ClusterStatus& cluster) {
   if (leader->report->long_script) {
     return Finding{
         Severity::kError, Rule::kScript, cluster.leader,
-        fmt::format("A script has run on {} for seconds. Nothing can be read or written.",
-                    node_name(cluster.leader)),
-        "SCRIPT KILL or FUNCTION KILL on that node stops the script and undoes its writes."};
+        fmt::format(
+            "A script has been running on {} for several seconds, blocking all reads and writes.",
+            node_name(cluster.leader)),
+        "Send SCRIPT KILL or FUNCTION KILL to that node to stop the script and roll back its "
+        "writes."};
   }
   if (leader->report->pauses_writes) {
     return Finding{Severity::kWarning, Rule::kPaused, cluster.leader,
-                   fmt::format("{} has paused all writes: a client has sent CLIENT PAUSE.",
+                   fmt::format("{} has paused all writes because a client sent CLIENT PAUSE.",
                                node_name(cluster.leader)),
-                   "CLIENT UNPAUSE resumes writes."};
+                   "Send CLIENT UNPAUSE to resume writes."};
   }
   if (leader->report->write_wait_us < kWriteWaitUs) return std::nullopt;
   std::vector<uint64_t> behind;
@@ -181,21 +185,23 @@ std::optional<Finding> diagnose_stalled_writes(const ClusterStatus& cluster) {
   }
   return Finding{
       Severity::kError, Rule::kWrites, 0,
-      fmt::format("Writes are stalled: the oldest has waited for {}.",
+      fmt::format("Writes are stalled: the oldest write has been waiting for {}.",
                   duration_text(leader->report->write_wait_us)),
       behind.empty()
-          ? "Look for a long command (SLOWLOG), and at the disk and the events of the leader."
-          : fmt::format("{} {} not stored it: look at the disk there, and at the events.",
-                        node_names(behind), behind.size() == 1 ? "has" : "have")};
+          ? "Look for a slow command (SLOWLOG), and check the leader's disk and event log."
+          : fmt::format("{} {} not persisted the write. Check {} and the event log.",
+                        node_names(behind), behind.size() == 1 ? "has" : "have",
+                        behind.size() == 1 ? "its disk" : "their disks")};
 }
 
 Finding import_mode_finding(const ClusterStatus& cluster) {
   return {
       Severity::kWarning, Rule::kImport, 0,
-      fmt::format("The cluster is in import mode, for a migration from {}: writes get READONLY.",
-                  cluster.import_source),
-      "raftkv-cli migrate status shows the progress. migrate cutover or migrate abort ends import "
-      "mode."};
+      fmt::format(
+          "The cluster is in import mode for a migration from {}, so writes fail with READONLY.",
+          cluster.import_source),
+      "Check the progress with 'raftkv-cli migrate status'. To end import mode, run 'raftkv-cli "
+      "migrate cutover' or 'raftkv-cli migrate abort'."};
 }
 
 // Removes the finding that explains why the voters elect nobody from `found`, and returns it.
@@ -217,7 +223,8 @@ std::optional<Finding> extract_no_leader_cause(const ClusterStatus& cluster, con
   Finding cause = std::move(*at);
   found.erase(at);
   if (cause.rule == Rule::kLoading)
-    cause.advice = "Wait: INFO persistence on that node shows the progress.";
+    cause.advice =
+        "Wait for loading to finish. To see the progress, run 'INFO persistence' on that node.";
   return cause;
 }
 
@@ -226,27 +233,30 @@ Finding no_leader_finding(const ClusterStatus& cluster, const Quorum& quorum,
   const bool lasts = cluster.leaderless_us >= kNormalElectionUs;
   if (auto cause = extract_no_leader_cause(cluster, quorum, found)) {
     if (lasts) cause->severity = Severity::kError;
-    cause->what += " There is no leader, so nothing can be read or written.";
+    cause->what += " There is no leader, so reads and writes are unavailable.";
     return *cause;
   }
   if (!lasts) {
     return {Severity::kWarning, Rule::kLeader, 0, "The nodes are electing a leader.",
             "No action is needed: an election takes about a second."};
   }
-  return {
-      Severity::kError, Rule::kLeader, 0,
-      fmt::format("No leader for {}, although a quorum responds. Nothing can be read or written.",
-                  duration_text(cluster.leaderless_us)),
-      "Look at the events and logs of the nodes: the network may be dropping their messages."};
+  return {Severity::kError, Rule::kLeader, 0,
+          fmt::format(
+              "No leader for {}, although a quorum is reachable. Reads and writes are unavailable.",
+              duration_text(cluster.leaderless_us)),
+          "Check the nodes' events and logs: the network may be dropping messages between them."};
 }
 
-std::string failure_tolerance_text(size_t spare) {
-  if (spare == 0) return "No other node may be taken down.";
-  return fmt::format("{} more may be taken down.", node_count_text(spare, true));
+// `more`: a voter is down already.
+std::string failure_tolerance_text(size_t spare, bool more) {
+  if (spare == 0) return more ? "Do not stop another node." : "Do not stop any node.";
+  return fmt::format("{}{} {} can be stopped safely.", node_count_text(spare, true),
+                     more ? " more" : "", spare == 1 ? "node" : "nodes");
 }
 
-// ", and 2 of 3 learners; n4 is 12 log entries behind", of the learner that lacks the fewest.
-std::string learners_text(const ClusterStatus& cluster) {
+// " and 2 of 3 learners are reachable. n4 is 12 log entries behind", which names the learner with
+// the least lag. Only " are reachable" if there are no learners.
+std::string learners_text(const ClusterStatus& cluster, size_t voters) {
   size_t learners = 0;
   size_t answering = 0;
   const MemberStatus* best = nullptr;
@@ -257,32 +267,40 @@ std::string learners_text(const ClusterStatus& cluster) {
     ++answering;
     if (member.behind && (best == nullptr || *member.behind < *best->behind)) best = &member;
   }
-  if (learners == 0) return "";
-  std::string text = fmt::format(", and {} of {}", answering, plural(learners, "learner"));
+  if (learners == 0) return " are reachable";
+  if (learners == 1 && answering == 0)
+    return fmt::format(" {} reachable, but the learner is not", voters == 1 ? "is" : "are");
+  std::string text = learners == 1
+                         ? " and the learner are reachable"
+                         : fmt::format(" and {} of {} learners are reachable", answering, learners);
   if (best == nullptr) return text;
-  return text + fmt::format("; {} {}", node_name(best->id),
-                            *best->behind == 0 ? "has the whole log"
+  return text + fmt::format(". {} {}", node_name(best->id),
+                            *best->behind == 0 ? "has caught up"
                                                : "is " + member_lag_text(*best) + " behind");
 }
 
 std::string restore_window_text(const ClusterStatus& cluster) {
-  const std::optional<uint64_t> window_s = backup_of_all_shards(cluster).window_s;
-  if (!window_s) return "";
-  return fmt::format(" The backup reaches back {}.", duration_text(*window_s * 1'000'000));
+  const auto [age_s, window_s] = backup_of_all_shards(cluster);
+  if (!age_s || !window_s) return "";
+  // The window is less than the age if the backups of the shards do not overlap in time.
+  return fmt::format(" The backup's newest restore point is {} old, and its oldest is {} old.",
+                     duration_text(*age_s * 1'000'000),
+                     duration_text(std::max(*age_s, *window_s) * 1'000'000));
 }
 
 // Summarizes a cluster that has a leader and a quorum.
 std::string summary_text(const ClusterStatus& cluster, const Quorum& quorum, size_t spare) {
   if (cluster.members.size() == 1) {
-    return fmt::format("{} serves alone, and may not be taken down.", node_name(cluster.self));
+    return fmt::format("{} is the leader and the only node. Stopping it will cause an outage.",
+                       node_name(cluster.self));
   }
-  return fmt::format("{} leads, {} of {} {} answer{}. {}", node_name(cluster.leader),
-                     quorum.answering, quorum.voters,
-                     quorum.voters == cluster.members.size() ? "nodes" : "voters",
-                     learners_text(cluster),
-                     quorum.answering < quorum.voters
-                         ? failure_tolerance_text(spare)
-                         : fmt::format("{} may be taken down.", node_count_text(spare, true)));
+  const char* noun = quorum.voters == cluster.members.size() ? "node" : "voter";
+  const std::string voters =
+      quorum.voters == 1 ? "the only voter"
+                         : fmt::format("{} of {}", quorum.answering, plural(quorum.voters, noun));
+  return fmt::format("{} is the leader; {}{}. {}", node_name(cluster.leader), voters,
+                     learners_text(cluster, quorum.voters),
+                     failure_tolerance_text(spare, quorum.answering < quorum.voters));
 }
 
 // One finding for each member that does not answer. Learners come first, because a voter that is
@@ -319,10 +337,11 @@ Finding awaiting_founders_finding(const ClusterStatus& cluster) {
       Severity::kError,
       Rule::kFounding,
       cluster.self,
-      fmt::format("{} has no cluster yet: it waits for {}.", node_name(cluster.self),
-                  cluster.awaited_founders),
-      fmt::format("{}A new cluster needs all nodes in --cluster to run, with the same list. If "
-                  "the cluster already exists, use --join and raftkv-cli members add or replace.",
+      fmt::format("{} has not bootstrapped the cluster yet: it is waiting for {}.",
+                  node_name(cluster.self), cluster.awaited_founders),
+      fmt::format("{}To bootstrap a new cluster, every node in --cluster must be running with the "
+                  "same --cluster list. If the cluster already exists, start this node with "
+                  "--join, then run 'raftkv-cli members add' or 'raftkv-cli members replace'.",
                   down.empty() ? "" : fmt::format("Start {}. ", node_names(down))),
       cluster.awaited_founders};
 }
@@ -335,17 +354,15 @@ std::optional<Finding> diagnose_not_a_member(const ClusterStatus& cluster) {
                    fmt::format("{}.", cluster.enrollment.what), cluster.enrollment.advice};
   }
   if (cluster.own_state == MembershipState::kWaiting) {
-    return Finding{
-        Severity::kWarning, Rule::kWaiting, cluster.self,
-        fmt::format("{} waits to be added to a cluster.", node_name(cluster.self)),
-        "Run raftkv-cli members add; this node's log shows the full command. If that was "
-        "done, the leader can't reach this node's peer port."};
+    return Finding{Severity::kWarning, Rule::kWaiting, cluster.self,
+                   fmt::format("{} is waiting to be added to a cluster.", node_name(cluster.self)),
+                   "Run 'raftkv-cli members add' (this node's log shows the full command). If you "
+                   "have already run it, the leader cannot reach this node's peer port."};
   }
   if (cluster.own_state == MembershipState::kRemoved) {
-    return Finding{
-        Severity::kError, Rule::kRemoved, cluster.self,
-        fmt::format("{} is not a member of the cluster any more.", node_name(cluster.self)),
-        "Stop it, and delete its data directory. A new node needs a new id."};
+    return Finding{Severity::kError, Rule::kRemoved, cluster.self,
+                   fmt::format("{} is no longer a member of the cluster.", node_name(cluster.self)),
+                   "Stop the node and delete its data directory. A new node needs a new ID."};
   }
   return std::nullopt;
 }
@@ -387,9 +404,18 @@ std::string cluster_summary_text(const ClusterStatus& cluster, size_t spare) {
     if (theirs != nullptr && theirs->spare_nodes >= spare) continue;
     spare = theirs != nullptr ? theirs->spare_nodes : 0;
     limit = theirs != nullptr ? fmt::format(" Shard {} has the fewest nodes to spare.", link.shard)
-                              : fmt::format(" The state of shard {} is not known.", link.shard);
+                              : fmt::format(" The state of shard {} is unknown.", link.shard);
   }
   return summary_text(cluster, Quorum(cluster), spare) + limit + restore_window_text(cluster);
+}
+
+// Node IDs repeat in each shard, so each members command in `advice` has to select the shard.
+void add_shard_flag(std::string& advice, uint32_t shard) {
+  constexpr std::string_view kCommand = "raftkv-cli members ";
+  for (size_t at = advice.find(kCommand); at != std::string::npos; at = advice.find(kCommand, at)) {
+    at = std::min(advice.find_first_of(" '", at + kCommand.size()), advice.size());
+    advice.insert(at, fmt::format(" --shard {}", shard));
+  }
 }
 
 }  // namespace
@@ -397,6 +423,9 @@ std::string cluster_summary_text(const ClusterStatus& cluster, size_t spare) {
 std::vector<Finding> findings(const ClusterStatus& cluster) {
   OwnFindings own = diagnose_own_shard(cluster);
   std::vector<Finding> all = std::move(own.all);
+  if (cluster.shard.phase != ShardPhase::kSingle) {
+    for (Finding& one : all) add_shard_flag(one.advice, cluster.shard.number);
+  }
   if (!own.is_member) return all;
   diagnose_other_shards(cluster, all);
   std::ranges::stable_sort(all, std::ranges::greater(), &Finding::severity);
@@ -404,8 +433,8 @@ std::vector<Finding> findings(const ClusterStatus& cluster) {
   if (all.empty() || all.front().severity < Severity::kWarning) {
     all.insert(all.begin(), {Severity::kGood, Rule::kWell, 0, "All is well: " + summary});
   } else if (own.serves && all.front().severity == Severity::kWarning) {
-    // A warning may stay for months, so the summary ("One may be taken down") is appended to it. An
-    // error gets none, because no node should be taken down then.
+    // A warning may stay for months, so the summary ("One node can be stopped safely") is appended
+    // to it. An error gets none, because no node should be stopped then.
     all.front().what += " " + summary;
   }
   return all;

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <cstdlib>
 
+#include "base/plural.h"
 #include "server/command/info/info.h"
 #include "server/health/rules.h"
 
@@ -35,16 +36,16 @@ bool is_near_limit(uint64_t value, uint64_t limit) {
 }
 
 std::string disk_contents_text(const NodeReport& report) {
-  return report.disk_contents.empty() ? "" : fmt::format(" It holds {}.", report.disk_contents);
+  return report.disk_contents.empty() ? "" : fmt::format(" Disk usage: {}.", report.disk_contents);
 }
 
 std::string advice_on_freeing_space(const NodeReport& report) {
   return fmt::format(
-      "Enlarge the disk or delete other files, but none in log or snapshots.{} See *A disk is "
-      "full* in docs/operating/troubleshooting.md.",
+      "Enlarge the disk or delete other files, but do not delete anything in the log or snapshots "
+      "directories.{} See *A disk is full* in docs/operating/troubleshooting.md.",
       report.flush_index == 0 ? ""
-                              : " The node keeps the state before a flush; CONFIG SET "
-                                "flush_keep_s 0 gives that up.");
+                              : " The node is keeping data so that a flush can be undone; to "
+                                "discard that data, run 'CONFIG SET flush_keep_s 0'.");
 }
 
 void diagnose_disk(bool leads, const std::string& who, const NodeReport& report, uint64_t id,
@@ -53,78 +54,82 @@ void diagnose_disk(bool leads, const std::string& who, const NodeReport& report,
     all.push_back(unwritable_disk_finding(id, report, leads));
   } else if (report.free_bytes != 0 && report.free_bytes < kLowDiskBytes) {
     all.push_back({Severity::kWarning, Rule::kDiskSpace, id,
-                   fmt::format("{} has {} left on its disk, below the warning threshold of {}. It "
-                               "needs {} to accept writes.{}",
+                   fmt::format("{} has {} of free disk space, below the warning threshold of {}. "
+                               "The node needs {} free to accept writes.{}",
                                who, human_bytes(report.free_bytes), human_bytes(kLowDiskBytes),
                                human_bytes(report.needed_bytes), disk_contents_text(report)),
                    advice_on_freeing_space(report)});
   }
   if (report.sync_minute_p99_us > kSlowSyncUs) {
-    all.push_back(
-        {Severity::kNote, Rule::kDiskSlow, id,
-         fmt::format("The disk of {} is slow: its p99 fsync latency is {} ms.", who,
-                     report.sync_minute_p99_us / 1000),
-         "Each write waits for the fsyncs of a quorum. A dedicated SSD takes a few milliseconds."});
+    all.push_back({Severity::kNote, Rule::kDiskSlow, id,
+                   fmt::format("The disk on {} is slow: p99 fsync latency is {} ms.", who,
+                               report.sync_minute_p99_us / 1000),
+                   "Every write waits for an fsync on a quorum of nodes. On a dedicated SSD, an "
+                   "fsync takes a few milliseconds."});
   }
 }
 
 void diagnose_snapshots(const std::string& who, const NodeReport& report, uint64_t id,
                         std::vector<Finding>& all) {
   if (!report.snapshot_error.empty()) {
-    all.push_back({Severity::kWarning, Rule::kSnapshot, id,
-                   fmt::format("The last snapshot of {} failed: {}.", who, report.snapshot_error),
-                   "The node retries automatically. Until a snapshot succeeds, its log grows."});
+    all.push_back(
+        {Severity::kWarning, Rule::kSnapshot, id,
+         fmt::format("The last snapshot on {} failed: {}.", who, report.snapshot_error),
+         "The node retries automatically. Its log keeps growing until a snapshot succeeds."});
   } else if (report.log_bytes > kLogBytesMin &&
              report.log_bytes / kLogToSnapshotThresholdRatioMax >
                  std::max(report.snapshot_log_bytes, report.memory_bytes)) {
     all.push_back({Severity::kWarning, Rule::kSnapshot, id,
-                   fmt::format("{} has taken no snapshot for a long time: its log has {}, which a "
-                               "restart must replay.",
+                   fmt::format("{} has not taken a snapshot for a long time: a restart would have "
+                               "to replay {} of log.",
                                who, human_bytes(report.log_bytes)),
-                   fmt::format("raftkv-cli snapshot --node {}", id)});
+                   fmt::format("To take a snapshot, send BGSAVE to the client port of n{}.", id)});
   }
 }
 
 void diagnose_process(const std::string& who, const NodeReport& report, uint64_t id,
                       std::vector<Finding>& all) {
   if (!report.reload_error.empty()) {
-    all.push_back({Severity::kWarning, Rule::kReload, id,
-                   fmt::format("{} has refused a reload: {}.", who, report.reload_error),
-                   "Correct the file and reload again. Until then a restart may fail."});
+    all.push_back(
+        {Severity::kWarning, Rule::kReload, id,
+         fmt::format("{} could not reload its configuration: {}.", who, report.reload_error),
+         "Fix the file and reload again. Until then, the node may fail to restart."});
   }
   if (!report.replica_problem.empty()) {
     all.push_back({Severity::kWarning, Rule::kExternalReplica, id,
                    fmt::format("The external replica {}.", report.replica_problem),
-                   "Do not move programs to that server before it has all the data."});
+                   "Do not switch applications to that server until it has all the data."});
   }
   if (is_near_limit(report.resident_bytes, report.usable_bytes)) {
     all.push_back(
         {Severity::kWarning, Rule::kProcessMemory, id,
-         fmt::format("The process of {} takes {} of the {} of memory that it may use. "
-                     "The kernel kills a process that needs more.",
+         fmt::format("The process on {} is using {} of the {} of memory available to it. If it "
+                     "needs more, the kernel will kill it.",
                      who, human_bytes(report.resident_bytes), human_bytes(report.usable_bytes)),
-         "Give the machine more memory, or delete data and lower maxmemory."});
+         "Add memory to the machine, or delete data and decrease maxmemory."});
   }
   if (report.fragmented_bytes > std::max(report.memory_bytes / 2, kFragmentedBytesMin)) {
     all.push_back(
         {Severity::kNote, Rule::kFragmentation, id,
-         fmt::format("{} has {} of free memory in pages that are partly used.", who,
-                     human_bytes(report.fragmented_bytes)),
-         "The node reclaims it automatically. If this lasts for minutes, restart the node."});
+         fmt::format("The heap on {} is fragmented: {} is wasted in partially filled memory pages.",
+                     who, human_bytes(report.fragmented_bytes)),
+         "The node reclaims this memory automatically. If the fragmentation persists for several "
+         "minutes, restart the node."});
   }
   if (is_near_limit(report.clients, clients_max(report))) {
-    all.push_back({Severity::kWarning, Rule::kClients, id,
-                   fmt::format("{} has {} connections of at most {}.", who, report.clients,
-                               clients_max(report)),
-                   "Look for clients that leak connections (CLIENT LIST), or raise maxclients."});
+    all.push_back(
+        {Severity::kWarning, Rule::kClients, id,
+         fmt::format("{} has {}; maxclients is {}.", who,
+                     plural(report.clients, "client connection"), clients_max(report)),
+         "Look for clients that leak connections (CLIENT LIST), or increase maxclients."});
   }
   if (report.drops_clients) {
     all.push_back({Severity::kNote, Rule::kClients, id,
-                   fmt::format("In the last minute, {} has disconnected a client whose requests or "
+                   fmt::format("In the last minute, {} disconnected a client whose requests or "
                                "unread replies exceeded a limit.",
                                who),
-                   "Its log names the client and the limit. See *Limits for clients* in "
-                   "docs/operating/configuration.md."});
+                   "The node's log identifies the client and the limit. See *Limits for clients* "
+                   "in docs/operating/configuration.md."});
   }
 }
 
@@ -132,35 +137,35 @@ void diagnose_certificate(uint64_t now_s, const std::string& who, const NodeRepo
                           uint64_t id, std::vector<Finding>& all) {
   if (!report.tls_error.empty()) {
     all.push_back({Severity::kWarning, Rule::kTlsFiles, id,
-                   fmt::format("{} can't use its TLS files: {}.", who, report.tls_error),
-                   "It keeps using the previous ones. Repair the files before it restarts."});
+                   fmt::format("{} could not load its TLS files: {}.", who, report.tls_error),
+                   "The node is still using the previously loaded files. Fix the files before the "
+                   "node restarts."});
   }
   if (!report.tls_missing_host.empty()) {
-    all.push_back(
-        {Severity::kWarning, Rule::kCertificateHost, id,
-         fmt::format(
-             "The certificate of {} is not for {}, so clients that are sent there refuse it.", who,
-             report.tls_missing_host),
-         "Give it a certificate that has this host as a subject alternative name; the node reloads "
-         "the file automatically."});
+    all.push_back({Severity::kWarning, Rule::kCertificateHost, id,
+                   fmt::format("{}'s certificate is not valid for {}, so clients that are "
+                               "redirected to that host reject it.",
+                               who, report.tls_missing_host),
+                   "Install a certificate that lists this host as a subject alternative name; the "
+                   "node reloads the file automatically."});
   }
   if (report.tls_expiry_s == 0 || report.tls_expiry_s > now_s + kExpiryWarningSeconds) return;
   const bool expired = report.tls_expiry_s <= now_s;
   const std::string time = duration_text(
       (expired ? now_s - report.tls_expiry_s : report.tls_expiry_s - now_s) * 1'000'000);
   const bool own = report.tls_expiring_authority.empty();
-  const std::string which =
-      own ? "The certificate of " + who
-          : fmt::format("The certificate of the authority {}, which {} relies on,",
-                        report.tls_expiring_authority, who);
-  all.push_back(
-      {expired ? Severity::kError : Severity::kWarning, Rule::kCertificate, id,
-       expired ? fmt::format("{} expired {} ago, so TLS connections that depend on it fail.", which,
-                             time)
-               : fmt::format("{} expires in {}.", which, time),
-       own ? "Replace the file that its tls_cert_file names; the node reloads it automatically."
-           : "Renew it in tls_ca_cert_file or tls_cert_file, and at the clients; or remove it if "
-             "nothing uses it. See *New certificates* in docs/operating/security.md."});
+  const std::string which = own ? who + "'s certificate"
+                                : fmt::format("The CA certificate {}, which {} relies on,",
+                                              report.tls_expiring_authority, who);
+  all.push_back({expired ? Severity::kError : Severity::kWarning, Rule::kCertificate, id,
+                 expired
+                     ? fmt::format("{} expired {} ago, so TLS connections that depend on it fail.",
+                                   which, time)
+                     : fmt::format("{} expires in {}.", which, time),
+                 own ? "Replace the node's tls_cert_file; the node reloads the file automatically."
+                     : "Renew the CA certificate, and update it on the node (tls_ca_cert_file or "
+                       "tls_cert_file) and on the clients. If the certificate is no longer used, "
+                       "remove it. See *New certificates* in docs/operating/security.md."});
 }
 
 }  // namespace
@@ -168,7 +173,8 @@ void diagnose_certificate(uint64_t now_s, const std::string& who, const NodeRepo
 std::string member_lag_text(const MemberStatus& member) {
   std::string time = member.behind_s == 0 ? "" : duration_text(member.behind_s * 1'000'000);
   if (member.behind.value_or(0) == 0) return time;
-  return fmt::format("{} log entries{}{}", *member.behind, time.empty() ? "" : " and ", time);
+  return fmt::format("{} log {}{}{}", *member.behind, *member.behind == 1 ? "entry" : "entries",
+                     time.empty() ? "" : " and ", time);
 }
 
 uint64_t clients_max(const NodeReport& report) {
@@ -180,18 +186,20 @@ Finding unwritable_disk_finding(uint64_t id, const NodeReport& report, bool lead
   if (report.files_lost) {
     return {
         Severity::kError, Rule::kLostData, id,
-        fmt::format("Files in the data directory of {} were deleted, or its volume is gone{}.",
-                    node_name(id), leads ? ": writes are refused" : ""),
-        "Do not restart it: its data may be only in memory. First save the data with raftkv-cli "
-        "export --out dump.rdb. Then see *When files were deleted* in "
+        fmt::format(
+            "Files in {}'s data directory were deleted, or the volume is no longer available{}.",
+            node_name(id), leads ? ": writes are refused" : ""),
+        "Do not restart the node: its data may exist only in memory. First save the data with "
+        "'raftkv-cli export --out dump.rdb'. Then see *When files were deleted* in "
         "docs/operating/recovery.md."};
   }
-  return {leads ? Severity::kError : Severity::kWarning, Rule::kDiskFull, id,
-          fmt::format("The disk of {} is full or nearly so{}.{}", node_name(id),
-                      leads ? ": writes are refused" : "", disk_contents_text(report)),
-          fmt::format("The node resumes by itself once {} are free; now {} are. {}",
-                      human_bytes(report.needed_bytes), human_bytes(report.free_bytes),
-                      advice_on_freeing_space(report))};
+  return {
+      leads ? Severity::kError : Severity::kWarning, Rule::kDiskFull, id,
+      fmt::format("The disk on {} is full or nearly full{}.{}", node_name(id),
+                  leads ? ": writes are refused" : "", disk_contents_text(report)),
+      fmt::format("The node resumes automatically once {} of disk space is free (currently {}). {}",
+                  human_bytes(report.needed_bytes), human_bytes(report.free_bytes),
+                  advice_on_freeing_space(report))};
 }
 
 void diagnose_member(const ClusterStatus& cluster, const MemberStatus& member,
@@ -203,26 +211,27 @@ void diagnose_member(const ClusterStatus& cluster, const MemberStatus& member,
   if (member.report && member.report->hangs_for_us != 0) {
     all.push_back(
         {Severity::kWarning, Rule::kMainThread, member.id,
-         fmt::format("The main thread of {} has hung for {}. The node votes and stores the "
-                     "log, but serves no client and can't lead.",
+         fmt::format("The main thread on {} has been hung for {}. The node still votes and stores "
+                     "log entries, but cannot serve clients or become the leader.",
                      who, duration_text(member.report->hangs_for_us)),
-         "Restart it, with kill -9 if it does not stop: that loses nothing."});
+         "Restart the node, using kill -9 if it does not stop. No data will be lost."});
   } else if (auto disk = diagnose_hanging_disk(member)) {
     all.push_back(std::move(*disk));
   } else if (member.report && member.report->loading) {
     all.push_back({Severity::kWarning, Rule::kLoading, member.id,
                    fmt::format("{} is loading its data.", who),
-                   "Take no other node down until it is done."});
+                   "Do not stop another node until loading has finished."});
   } else if (member.report && member.report->repairing) {
-    all.push_back(
-        {Severity::kWarning, Rule::kRepairing, member.id,
-         fmt::format("{} is recovering its data from the others, and can't lead until then.", who),
-         "Take no other node down meanwhile."});
+    all.push_back({Severity::kWarning, Rule::kRepairing, member.id,
+                   fmt::format("{} is recovering its data from the other nodes, and cannot become "
+                               "the leader until it has finished.",
+                               who),
+                   "Do not stop another node until recovery has finished."});
   } else if (lags && !(member.report && member.report->disk_full)) {
     all.push_back({Severity::kWarning, Rule::kBehind, member.id,
                    fmt::format("{} is {} behind.", who, member_lag_text(member)),
-                   "Take no other node down until it has caught up. If it does not, its disk, CPU "
-                   "or network is too slow for the writes."});
+                   "Do not stop another node until this node has caught up. If it does not catch "
+                   "up, its disk, CPU or network is too slow for the write rate."});
   }
   if (!member.report) return;
   const NodeReport& report = *member.report;
@@ -234,9 +243,9 @@ void diagnose_member(const ClusterStatus& cluster, const MemberStatus& member,
     const uint64_t ago_s = cluster.now_s - std::min(cluster.now_s, report.differed_s);
     all.push_back(
         {Severity::kNote, Rule::kDiffered, member.id,
-         fmt::format("The data of {} differed from the others' {} ago, and were replaced.", who,
+         fmt::format("{}'s data diverged from the other nodes {} ago and was replaced.", who,
                      duration_text(ago_s * 1'000'000)),
-         "Look for the cause: test the memory of its machine, and read its kernel log."});
+         "To find the cause, run a memory test on that machine and check its kernel log."});
   }
 }
 

@@ -73,7 +73,7 @@ std::string describe_membership_change(const std::vector<Member>& before,
     if (member.id == replacement.added) {
       add_sentence(member.id, "replaced " + node_name(replacement.removed));
     } else if (old == nullptr) {
-      add_sentence(member.id, fmt::format("was added as a {}, at {}", role, client.to_string()));
+      add_sentence(member.id, fmt::format("was added as a {} at {}", role, client.to_string()));
     } else if (has_vote(old) != has_vote(&member)) {
       add_sentence(member.id, fmt::format("became a {}", role));
     }

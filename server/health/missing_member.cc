@@ -22,12 +22,12 @@ std::optional<Finding> diagnose_failed_handshake(const MemberStatus& member) {
   const PeerError& error = member.last_error;
   if (!error.is_refusal()) return std::nullopt;
   std::string advice = error.advice.empty()
-                           ? "Fix the cause; the nodes then reconnect automatically."
+                           ? "The nodes will reconnect automatically once the problem is fixed."
                            : error.advice + ".";
   advice[0] = static_cast<char>(std::toupper(static_cast<unsigned char>(advice[0])));
   return Finding{Severity::kWarning, Rule::kRefused, member.id,
-                 fmt::format("{} runs, but the handshake with it fails ({}).", node_name(member.id),
-                             error.text),
+                 fmt::format("{} is running, but the peer handshake fails ({}).",
+                             node_name(member.id), error.text),
                  std::move(advice)};
 }
 
@@ -39,11 +39,12 @@ bool was_rolled_back(const MemberStatus& member) {
 Finding rolled_back_finding(const MemberStatus& member) {
   return {
       Severity::kWarning, Rule::kRolledBack, member.id,
-      fmt::format("{} has stopped, because its data directory is an old copy: it lacks writes "
-                  "that the node has acknowledged.",
+      fmt::format("{} has stopped because its data directory is an outdated copy: writes that the "
+                  "node acknowledged are missing.",
                   node_name(member.id)),
-      fmt::format("Start it with its newest directory if that still exists. Otherwise add it as a "
-                  "new member with an empty directory: raftkv-cli members replace --id {}.",
+      fmt::format("Start the node with its most recent data directory, if that still exists. "
+                  "Otherwise, add the node back as a new member with an empty directory: "
+                  "raftkv-cli members replace --id {}",
                   member.id)};
 }
 
@@ -56,19 +57,22 @@ std::string advice_on_silence(const ClusterStatus& cluster, const MemberStatus& 
   }
   const std::string action =
       is_down(member)
-          ? fmt::format("Start {} again", who)
-          : fmt::format("If {} runs, fix the network to its peer port; otherwise start it", who);
+          ? fmt::format("Restart {}", who)
+          : fmt::format(
+                "If {} is running, check that its peer port is reachable; otherwise, start it",
+                who);
   if (member.role == MemberRole::kLearner) return action + ".";
   if (!member.name.empty()) {
-    return fmt::format("{}. Its name is {}. If its disk is lost, start it with an empty one.",
-                       action, member.name);
+    return fmt::format(
+        "{}. Its node name is {}. If its disk is lost, start the node with an empty disk.", action,
+        member.name);
   }
   const auto learner =
       std::ranges::find(cluster.members, MemberRole::kLearner, &MemberStatus::role);
   if (learner != cluster.members.end()) {
     return fmt::format("{}, unless {} is replacing it.", action, node_name(learner->id));
   }
-  return action + ". If it is permanently lost: raftkv-cli members replace.";
+  return action + ". If the node is permanently lost, run 'raftkv-cli members replace'.";
 }
 
 }  // namespace
@@ -91,8 +95,8 @@ std::optional<Finding> diagnose_waiting_replacement(const ClusterStatus& cluster
     return std::nullopt;
   return Finding{
       Severity::kWarning, Rule::kReplacement, member.id,
-      fmt::format("{} waits at the address of {}.", node_name(id), node_name(member.id)),
-      fmt::format("To finish the replacement: raftkv-cli members replace --id {} --new_id {} "
+      fmt::format("{} is waiting to join at {}'s address.", node_name(id), node_name(member.id)),
+      fmt::format("To finish the replacement, run: raftkv-cli members replace --id {} --new_id {} "
                   "--client {} --peer {}",
                   member.id, id, member.address, member.peer_address)};
 }
@@ -101,11 +105,11 @@ std::optional<Finding> diagnose_hanging_disk(const MemberStatus& member) {
   if (!member.report || member.silent_us >= kRecentReportUs) return std::nullopt;
   // A full disk finishes no write either, and has its own finding.
   if (member.report->disk_wait_us < kDiskHangsUs || member.report->disk_full) return std::nullopt;
-  return Finding{Severity::kWarning, Rule::kDiskHangs, member.id,
-                 fmt::format("The disk of {} hangs: it has finished no write for {}.",
-                             node_name(member.id), duration_text(member.report->disk_wait_us)),
-                 "Look at that disk (dmesg, iostat). The node continues by itself when the write "
-                 "finishes."};
+  return Finding{
+      Severity::kWarning, Rule::kDiskHangs, member.id,
+      fmt::format("The disk on {} is hung: no write has completed for {}.", node_name(member.id),
+                  duration_text(member.report->disk_wait_us)),
+      "Check that disk (dmesg, iostat). The node resumes automatically when the write completes."};
 }
 
 std::optional<Finding> known_cause(const MemberStatus& member) {
@@ -124,7 +128,7 @@ Finding silent_member_finding(const ClusterStatus& cluster, const MemberStatus& 
       node_name(member.id) + (member.role == MemberRole::kLearner ? ", a learner," : "");
   const std::string error = member.last_error ? " (" + member.last_error.message() + ")" : "";
   const std::string what = member.silent_us < kRecentReportUs && !is_down(member)
-                               ? "does not answer the leader"
+                               ? "is not responding to the leader"
                                : "has " + silence_text(member.silent_us);
   return {Severity::kWarning, Rule::kSilent, member.id, fmt::format("{} {}{}.", who, what, error),
           advice_on_silence(cluster, member)};

@@ -71,7 +71,7 @@ struct ProcessStatus {
   std::vector<PeerLink> links{};
   std::string data_dir{};  // an absolute path
   FlushStatus flush{};
-  // Until the cluster is founded: for which nodes this one waits, and why. Empty afterwards.
+  // Until the cluster is bootstrapped: for which nodes this one waits, and why. Empty afterwards.
   std::string awaited_founders{};
   EnrollmentStatus enrollment{};
   EventLog events;

@@ -61,7 +61,7 @@ std::string node_name(uint64_t id);
 std::string node_names(const std::vector<uint64_t>& ids);
 // "12 s", "5 min", "3 h", "4 days"
 std::string duration_text(uint64_t us);
-// "not answered for 12 s". Less than a second is left out.
+// "not responded for 12 s". Less than a second is left out.
 std::string silence_text(uint64_t us);
 
 }  // namespace raftkv::server

@@ -1,4 +1,4 @@
-// Findings about this shard's place in its deployment, and about the other shards.
+// Findings about this shard's place in its cluster, and about the other shards.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -25,16 +25,17 @@ bool is_catching_up(const ClusterStatus& cluster) {
 // A group can't tell a replacement from a removal, but only a shard without slots can be removed.
 const char* detached_advice(const ShardRecord& record) {
   if (!record.replaced) {
-    return "If all shards were restored, run raftkv-cli shards create. If only this one was lost, "
-           "use shards replace (docs/operating/shards.md). For a test of the backup, see "
-           "docs/operating/restore-drill.md.";
+    return "If all shards were restored, run 'raftkv-cli shards create'. If only this shard was "
+           "lost, run 'raftkv-cli shards replace' (docs/operating/shards.md). If you are testing a "
+           "backup, see docs/operating/restore-drill.md.";
   }
   if (record.owned().empty() && record.importing.empty()) {
-    return "It had no slots, so nothing is lost. Stop its nodes, and delete their data "
-           "directories. To use them again, start them empty, and run raftkv-cli shards add.";
+    return "The shard had no slots, so no data was lost. Stop its nodes and delete their data "
+           "directories. To reuse the nodes, start them with empty directories and run 'raftkv-cli "
+           "shards add'.";
   }
-  return "Stop its nodes. If the replacement was a mistake, keep their data and see *Undoing a "
-         "replacement* in docs/operating/shards.md.";
+  return "Stop the shard's nodes. If the replacement was a mistake, keep their data and see "
+         "*Undoing a replacement* in docs/operating/shards.md.";
 }
 
 std::optional<Finding> diagnose_phase(const ShardStatus& shard) {
@@ -42,30 +43,30 @@ std::optional<Finding> diagnose_phase(const ShardStatus& shard) {
   switch (shard.phase) {
     case ShardPhase::kWaiting:
       if (shard.number == 1) {
-        return Finding{
-            Severity::kError, Rule::kShardWaiting, 0,
-            "Other shards expect their shard 1 at this address, but this is another "
-            "cluster. It serves no keys.",
-            "If this is an independent cluster, stop the shards that have its address. Otherwise "
-            "check data_dir, and that its disk is mounted. Only if the data of shard 1 "
-            "are lost, see *Replacing a lost shard* in docs/operating/shards.md."};
+        return Finding{Severity::kError, Rule::kShardWaiting, 0,
+                       "Other shards expect to find shard 1 at this address, but this node belongs "
+                       "to a different Raft group. This node is not serving any keys.",
+                       "If this is meant to be an independent cluster, stop the shards that point "
+                       "to this address. Otherwise, check that data_dir is correct and that its "
+                       "disk is mounted. As a last resort, if shard 1's data is lost, follow "
+                       "*Replacing a lost shard* in docs/operating/shards.md."};
       }
-      return Finding{
-          Severity::kWarning, Rule::kShardWaiting, 0, what,
-          "Run raftkv-cli shards add with its address; shards create if all shards "
-          "are new, or shards replace if it replaces a lost shard (docs/operating/shards.md)."};
+      return Finding{Severity::kWarning, Rule::kShardWaiting, 0, what,
+                     "Run 'raftkv-cli shards add' with this shard's address. If all shards are "
+                     "new, use 'raftkv-cli shards create' instead. If this shard replaces a lost "
+                     "shard, use 'raftkv-cli shards replace' (docs/operating/shards.md)."};
     case ShardPhase::kDetached:
       return Finding{Severity::kError, Rule::kShardDetached, 0, what,
                      detached_advice(shard.record)};
     case ShardPhase::kJoining:
       return Finding{
           Severity::kError, Rule::kShardJoining, 0, what,
-          "Joining takes a second. If it takes longer, check that the shards reach each other's "
-          "peer ports, and have the same cluster_secret_file."};
+          "Joining normally takes about a second. If it takes longer, check that the shards can "
+          "reach each other's peer ports and have the same cluster_secret_file."};
     case ShardPhase::kLeft:
       return Finding{Severity::kNote, Rule::kShardLeft, 0, what,
-                     "Once raftkv-cli shards remove has finished, stop its nodes, and delete their "
-                     "data directories."};
+                     "Once 'raftkv-cli shards remove' has finished, stop the shard's nodes and "
+                     "delete their data directories."};
     default:
       return std::nullopt;
   }
@@ -73,40 +74,42 @@ std::optional<Finding> diagnose_phase(const ShardStatus& shard) {
 
 Finding silent_shard_finding(const ShardStatus& shard, const ShardLink& link) {
   const size_t slots = shard.record.topology.slots.slots_of(link.shard).size();
-  std::string what = fmt::format("Shard {} has not answered shard {} for {}.", link.shard,
+  std::string what = fmt::format("Shard {} has not responded to shard {} for {}.", link.shard,
                                  shard.number, duration_text(link.silent_us));
-  if (slots != 0) what += fmt::format(" Its {} slots may be unavailable.", slots);
+  if (slots != 0) what += fmt::format(" Its {} may be unavailable.", plural(slots, "slot"));
   if (link.shard == 1) {
-    what += " Users, functions and cluster-wide settings can't be changed.";
+    what += " Users, functions and cluster-wide settings cannot be changed.";
   } else if (link.outdated_us >= kSharedStateLagUs) {
-    what += " It may lack the latest changes of users, functions and settings.";
+    what += " It may be missing the latest changes to users, functions and settings.";
   }
   return {slots != 0 ? Severity::kError : Severity::kWarning, Rule::kShardSilent, 0, what,
-          fmt::format("Check that shard {} has a leader and has joined, and that the shards reach "
-                      "each other's peer ports.",
+          fmt::format("Check that shard {} has a leader and has joined the cluster, and that the "
+                      "shards can reach each other's peer ports.",
                       link.shard)};
 }
 
 Finding outdated_shard_finding(const ShardLink& link) {
-  return {Severity::kWarning, Rule::kShardOutdated, 0,
-          fmt::format("Shard {} has lacked a change of users, functions or cluster-wide settings "
-                      "for {}. A deleted user may still work there.",
-                      link.shard, duration_text(link.outdated_us)),
-          fmt::format("Check that shard {} can write, and that it runs the same release as the "
-                      "others. It then catches up by itself.",
-                      link.shard)};
+  return {
+      Severity::kWarning, Rule::kShardOutdated, 0,
+      fmt::format("Shard {} has not applied a change to users, functions or cluster-wide settings "
+                  "that was made {} ago. A deleted user may still be able to log in there.",
+                  link.shard, duration_text(link.outdated_us)),
+      fmt::format("Check that shard {} can commit writes and runs the same release as the "
+                  "other shards. It will then catch up automatically.",
+                  link.shard)};
 }
 
 Finding slot_import_finding(const ShardStatus& shard) {
   const std::string what =
-      fmt::format("Shard {} imports {}", shard.number, slots_text(shard.record.importing));
+      fmt::format("Shard {} is importing {}", shard.number, slots_text(shard.record.importing));
   if (shard.import_idle_ms < kMoverSilenceMs)
     return {Severity::kNote, Rule::kSlotImport, 0, what + ".", ""};
   return {Severity::kWarning, Rule::kStalledImport, 0,
-          fmt::format("{}, and has received nothing for {}. Their current owner still serves them.",
-                      what, duration_text(shard.import_idle_ms * 1000)),
-          "If the raftkv-cli shards that moves them has ended, run it again, or run raftkv-cli "
-          "shards abort. After five minutes the shards abort the import themselves."};
+          fmt::format(
+              "{}, but has received no data for {}. The source shard is still serving these slots.",
+              what, duration_text(shard.import_idle_ms * 1000)),
+          "If the command that was moving the slots has exited, run it again, or run 'raftkv-cli "
+          "shards abort'. A stalled import is aborted automatically after five minutes."};
 }
 
 // The age of a backup bounds the loss only for the slots that the shard had at that time.
@@ -120,11 +123,12 @@ void diagnose_backup_after_move(const ClusterStatus& cluster, std::vector<Findin
     // Both times are rounded to seconds.
     if (backup.max_age_s == 0 || backup.is_late() || *backup.age_s <= cluster.now_s - gained_s + 1)
       continue;
-    all.push_back(
-        {Severity::kWarning, Rule::kBackup, 0,
-         fmt::format("Shard {} got slots {} ago, after its newest backup at {}.", record.number,
-                     duration_text((cluster.now_s - gained_s) * 1'000'000), backup.location),
-         fmt::format("Back up all shards: raftkv-cli backup --to {}", backup.location)});
+    all.push_back({Severity::kWarning, Rule::kBackup, 0,
+                   fmt::format("Shard {} received slots {} ago, and its most recent backup at {} "
+                               "does not include them.",
+                               record.number, duration_text((cluster.now_s - gained_s) * 1'000'000),
+                               backup.location),
+                   fmt::format("Back up all shards: raftkv-cli backup --to {}", backup.location)});
   }
 }
 
@@ -146,7 +150,7 @@ void relay_worst_problem(const ClusterStatus& cluster, std::vector<Finding>& all
   if (unhealthy > 1) what += fmt::format(" {} shards report problems.", unhealthy);
   all.push_back({std::max(worst->summary->severity, Severity::kWarning), Rule::kShardUnhealthy, 0,
                  std::move(what),
-                 "raftkv-cli doctor lists the findings of all shards, with advice."});
+                 "Run 'raftkv-cli doctor' to see the findings and advice for all shards."});
 }
 
 // A shard that was added or replaced has no record of the backups that the others expect.
@@ -158,12 +162,12 @@ void diagnose_missing_backups(const ClusterStatus& cluster, std::vector<Finding>
     if (location == nullptr || slots.empty()) continue;
     all.push_back(
         {Severity::kWarning, Rule::kShardBackup, 0,
-         fmt::format(
-             "Shard {} has no backup at {}, unlike other shards. A restore would lack its {}.",
-             link.shard, *location, plural(slots.size(), "slot")),
-         fmt::format("Run raftkv-cli backup --to {0}. If a backup service runs, read its output: "
-                     "it may be unable to reach this shard. If this backup was ended on purpose: "
-                     "raftkv-cli backup end --to {0}",
+         fmt::format("Shard {} has no backup at {}, although other shards do. A restore "
+                     "would be missing its {}.",
+                     link.shard, *location, plural(slots.size(), "slot")),
+         fmt::format("Run 'raftkv-cli backup --to {0}'. If a backup service is running, check its "
+                     "output: it may be unable to reach this shard. If you stopped this backup on "
+                     "purpose, run: raftkv-cli backup end --to {0}",
                      *location)});
   }
 }
@@ -263,10 +267,10 @@ void diagnose_shards(const ClusterStatus& cluster, std::vector<Finding>& all) {
       shard.phase == ShardPhase::kServing)
     all.push_back(outdated_shard_finding(*own));
   if (!shard.record.importing.empty()) all.push_back(slot_import_finding(shard));
-  if (shard.record.trimming) {
-    all.push_back({Severity::kNote, Rule::kTrim, 0,
-                   fmt::format("Shard {} is deleting the keys of slots that it does not own. Until "
-                               "then they count in DBSIZE, and against maxmemory.",
+  if (shard.record.cleaning) {
+    all.push_back({Severity::kNote, Rule::kCleanup, 0,
+                   fmt::format("Shard {} is cleaning up keys in slots that it does not own. Until "
+                               "they are deleted, these keys count toward DBSIZE and maxmemory.",
                                shard.number),
                    ""});
   }
@@ -280,18 +284,20 @@ std::string shard_phase_text(const ShardStatus& shard) {
     case ShardPhase::kSingle:
       return "This is the only shard.";
     case ShardPhase::kWaiting:
-      return of_shard("has not joined the other shards yet, and serves no keys");
+      return of_shard("has not joined the other shards yet, so it is not serving any keys");
     case ShardPhase::kDetached:
-      return of_shard(shard.record.replaced ? "was replaced or removed, and serves no keys"
-                                            : "was restored, and serves no keys");
+      return of_shard(shard.record.replaced
+                          ? "was replaced or removed, and is not serving any keys"
+                          : "was restored from a backup, and is not serving any keys");
     case ShardPhase::kJoining:
       return of_shard(
-          "waits for the users, functions and settings of the others, and serves no keys");
+          "is waiting to receive users, functions and settings from the other shards, and is not "
+          "serving any keys yet");
     case ShardPhase::kServing:
-      return of_shard("has joined the other shards, and serves " +
+      return of_shard("has joined the other shards and is serving " +
                       slots_text(shard.record.owned()));
     case ShardPhase::kLeft:
-      return of_shard("has left, and only redirects clients");
+      return of_shard("has left the cluster and now only redirects clients");
   }
   return "";
 }

@@ -40,11 +40,10 @@ std::optional<HttpResponse> connection_refusal(const ClusterState& cluster,
   }
   if (accounts.password_required()) return std::nullopt;
   if (!request.from_loopback && protected_mode) {
-    return HttpResponse{
-        .status = 403,
-        .body =
-            "This node has no password, so it serves only clients on its own machine. Set a "
-            "password with --requirepass_file, or turn --protected_mode off.\n"};
+    return HttpResponse{.status = 403,
+                        .body =
+                            "No password is set, so this node accepts only local connections. Set "
+                            "a password with --requirepass_file, or turn off --protected_mode.\n"};
   }
   const std::string_view name = host_name(request.host);
   if (is_safe_from_dns_rebinding(name)) return std::nullopt;
@@ -52,11 +51,10 @@ std::optional<HttpResponse> connection_refusal(const ClusterState& cluster,
     return same_word(name, member.client_host) || same_word(name, member.peer_host);
   };
   if (std::ranges::any_of(cluster.members(), is_named)) return std::nullopt;
-  return HttpResponse{
-      .status = 403,
-      .body =
-          "This node has no password, so its URL must have an IP address, localhost, "
-          "or the name of a node in --cluster.\n"};
+  return HttpResponse{.status = 403,
+                      .body =
+                          "No password is set, so the host in the URL must be an IP address, "
+                          "localhost, or the name of a node in --cluster.\n"};
 }
 
 // Returns 401, which makes a browser prompt for a password, or 403 with ?no_prompt. The status page
@@ -64,8 +62,8 @@ std::optional<HttpResponse> connection_refusal(const ClusterState& cluster,
 HttpResponse ask_for_password(const HttpRequest& request) {
   return {.status = request.has_parameter("no_prompt") ? 403 : 401,
           .body =
-              "Give a user and its password, as at the client port. With `requirepass` the user is "
-              "`default`.\n"};
+              "Authentication required. Use the same user name and password as on the client port. "
+              "If you use requirepass, the user name is 'default'.\n"};
 }
 
 acl::Denial status_page_acl_denial(const acl::User& user, bool shows_events) {

@@ -193,7 +193,7 @@ void HttpServer::set_tls(const TlsPortConfig& config) {
                  .clients = std::min(config.clients, tls::Verify::kOptional)};
 }
 
-std::string_view HttpServer::tls_refusal(const tls::Session* session) const {
+std::string_view HttpServer::tls_refusal(const tls::Stream* session) const {
   if (client_port_tls_.mode != TlsMode::kRequire) return {};
   if (session == nullptr) return "This node requires TLS: use https://.\n";
   if (client_port_tls_.clients != tls::Verify::kYes || session->has_verified_certificate())
@@ -203,7 +203,7 @@ std::string_view HttpServer::tls_refusal(const tls::Session* session) const {
 
 void HttpServer::accept(int status) {
   if (status != 0) {
-    LOG_EVERY_T(WARNING, 60) << "can't accept a connection over HTTP: " << uv_strerror(status);
+    LOG_EVERY_T(WARNING, 60) << "could not accept an HTTP connection: " << uv_strerror(status);
     return;
   }
   auto made = std::make_shared<Connection>(*this);

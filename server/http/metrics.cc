@@ -94,7 +94,7 @@ void write_info_metrics(std::vector<InfoNumber> numbers, MetricsText& text) {
 
 void write_syncs(const DiskStats& disk, uint64_t sync_us, MetricsText& text) {
   constexpr std::string_view kName = "raft_sync_duration_seconds";
-  text.begin(kName, "histogram", "How long writing to the log took, with its sync.");
+  text.begin(kName, "histogram", "Duration of log writes, including the fsync.");
   uint64_t count = 0;
   // The last bucket has no upper bound. total() includes it.
   for (size_t i = 0; i + 1 < disk.sync_histogram.size(); ++i) {
@@ -111,28 +111,31 @@ void write_links(const std::vector<PeerLink>& links, MetricsText& text) {
       text.value(name, label("peer", std::to_string(link.id)), value_of(link));
     }
   };
-  write("raft_peer_connected", "1 if this node has a connection to a member.",
+  write("raft_peer_connected", "1 if this node is connected to the member.",
         [](const PeerLink& link) { return link.connected ? 1 : 0; });
-  write("raft_peer_round_trip_seconds", "Round-trip time to a member, 0: not measured.",
+  write("raft_peer_round_trip_seconds", "Round-trip time to the member (0 if not measured).",
         [](const PeerLink& link) { return static_cast<double>(link.round_trip_us) / 1e6; });
 }
 
 void write_tls(const TlsStatus& tls, MetricsText& text) {
-  text.single_gauge("tls_plain_clients", "Connections of clients to this node without TLS.",
+  text.single_gauge("tls_plain_clients", "Client connections that do not use TLS.",
                     static_cast<double>(tls.plain_clients));
   text.single_gauge("tls_certificate_expiry_timestamp_seconds",
-                    "Unix time at which the first of the node's certificate and its authorities "
-                    "expires. 0: no TLS.",
+                    "Unix time at which the node's certificate or one of its CA certificates "
+                    "expires, whichever is first (0 if TLS is off).",
                     static_cast<double>(tls.expiry_s));
-  text.single_gauge("tls_reload_failed",
-                    "1 if the TLS files failed to load; the previous ones are in use.",
-                    tls.reload_error.empty() ? 0 : 1);
+  text.single_gauge(
+      "tls_reload_failed",
+      "1 if the TLS files could not be reloaded; the previously loaded files remain in use.",
+      tls.reload_error.empty() ? 0 : 1);
   constexpr std::string_view kFailures = "tls_handshake_failures_total";
-  text.begin(kFailures, "counter", "Clients whose handshake failed, or that lacked required TLS.");
+  text.begin(
+      kFailures, "counter",
+      "Client connections that failed the TLS handshake, or did not use TLS when it was required.");
   text.value(kFailures, "", static_cast<double>(tls.failures));
 }
 
-// Each node has these for all shards, so one scrape shows the health of the whole deployment.
+// Each node has these for all shards, so one scrape shows the health of the whole cluster.
 void write_shard_health(const ShardStatus& shard, std::span<const ShardLink> links,
                         MetricsText& text) {
   const auto gauge = [&](std::string_view name, std::string_view help, auto value_of) {
@@ -143,12 +146,12 @@ void write_shard_health(const ShardStatus& shard, std::span<const ShardLink> lin
     }
   };
   gauge("shard_healthy",
-        "1 if a shard is heard and up to date, and has no warning or error about itself.",
+        "1 if the shard is reachable and up to date, and has no warnings or errors.",
         [](const ShardLink& link) { return is_healthy(link) ? 1. : 0.; });
-  gauge("shard_spare_nodes", "How many nodes of a shard may be taken down.",
+  gauge("shard_spare_nodes", "Number of nodes in the shard that can be stopped safely.",
         [](const ShardLink& link) { return static_cast<double>(link.summary->spare_nodes); });
   gauge("shard_backup_missing",
-        "1 if a shard owns slots, and lacks a backup that other shards have.",
+        "1 if the shard owns slots but is missing from a backup that covers other shards.",
         [&](const ShardLink& link) {
           const bool owns_slots = !shard.record.topology.slots.slots_of(link.shard).empty();
           return owns_slots && missing_backup(*link.summary, links) != nullptr ? 1. : 0.;
@@ -157,16 +160,17 @@ void write_shard_health(const ShardStatus& shard, std::span<const ShardLink> lin
 
 void write_shard(const ShardStatus& shard, MetricsText& text) {
   if (shard.phase == ShardPhase::kSingle) return;
-  text.begin("shard_phase", "gauge", "The phase of this shard, as a label.");
+  text.begin("shard_phase", "gauge", "The current state of this shard, in the 'phase' label.");
   text.value("shard_phase", label("phase", name_of(shard.phase)), 1);
   const uint64_t idle_ms = shard.record.importing.empty() ? 0 : shard.import_idle_ms;
   text.single_gauge("shard_import_idle_seconds",
-                    "Time since the last keys of the slots that it imports; 0: there are none.",
+                    "Time since this shard last received keys for the slots it is importing (0 if "
+                    "no import is in progress).",
                     static_cast<double>(idle_ms) / 1e3);
   if (shard.phase == ShardPhase::kLeft || shard.contacts.empty()) return;
   constexpr std::string_view kSilent = "shard_silent_seconds";
   text.begin(kSilent, "gauge",
-             "Time since another shard was heard. Only a leader has this metric.");
+             "Time since the last contact with the other shard. Exported only by the leader.");
   for (const ShardContact& contact : shard.contacts) {
     text.value(kSilent, label("other", std::to_string(contact.shard)),
                static_cast<double>(contact.silent_us) / 1e6);
@@ -174,22 +178,21 @@ void write_shard(const ShardStatus& shard, MetricsText& text) {
 }
 
 void write_role(const raft::Status& status, uint64_t away_us, MetricsText& text) {
-  text.begin("info", "gauge", "The versions and the id of this node, as labels.");
+  text.begin("info", "gauge", "This node's ID and version information, exposed as labels.");
   text.value("info",
              fmt::format("{},{},{}", label("version", kRaftkvVersion),
                          label("redis_version", kRedisVersion),
                          label("node_id", std::to_string(status.id))),
              1);
-  text.single_gauge("up", "1: a node that can be scraped is up.", 1);
-  text.single_gauge("raft_is_leader", "1 if this node leads.",
+  text.single_gauge("up", "Always 1 while the node is running.", 1);
+  text.single_gauge("raft_is_leader", "1 if this node is the leader.",
                     status.role == raft::Role::kLeader ? 1 : 0);
-  text.single_gauge("raft_has_leader", "1 if this node knows a leader.",
+  text.single_gauge("raft_has_leader", "1 if this node knows of a current leader.",
                     status.leader != 0 ? 1 : 0);
-  text.single_gauge(
-      "main_thread_busy_seconds",
-      "How long the present command has kept all clients waiting. While this is not 0, most "
-      "other metrics are missing.",
-      static_cast<double>(away_us) / 1e6);
+  text.single_gauge("main_thread_busy_seconds",
+                    "How long the current command has been blocking all clients. While this is "
+                    "nonzero, most other metrics are omitted.",
+                    static_cast<double>(away_us) / 1e6);
 }
 
 }  // namespace
@@ -211,17 +214,16 @@ std::string metrics_text(Host& host, const ProcessStatus& process) {
   write_shard(shard, text);
   if (shard.phase == ShardPhase::kServing)
     write_shard_health(shard, host.cluster.shard_links(), text);
-  text.single_gauge("disk_free_bytes", "Free space on the disk of the data directory.",
+  text.single_gauge("disk_free_bytes", "Free space on the disk that contains the data directory.",
                     static_cast<double>(process.disk_free_bytes));
   write_links(process.links, text);
   write_tls(process.tls, text);
   write_syncs(host.persistence.disk(), process.sync_us, text);
-  text.histogram(
-      "request_duration_seconds",
-      "Time from a request to its reply. Of each connection one request is timed at a time.",
-      process.replies);
+  text.histogram("request_duration_seconds",
+                 "Request latency. On each connection, one request at a time is sampled.",
+                 process.replies);
   text.histogram("loop_turn_seconds",
-                 "Duration of an event loop iteration, during which all clients wait.",
+                 "Duration of each event loop iteration. A long iteration delays all clients.",
                  process.turns);
   const ClientState nobody;
   write_info_metrics(info_numbers({host, nobody}), text);

@@ -53,18 +53,19 @@ std::vector<ReadyCheck> ready_checks(const Host& host, const ProcessStatus& proc
       {"member",
        self != MembershipState::kWaiting && self != MembershipState::kRemoved &&
            process.awaited_founders.empty(),
-       "it does not belong to a cluster"},
-      {"loaded", !host.dataset.loading(), "it is loading its data"},
-      {"leader", host.cluster.raft_status().leader != 0, "it knows no leader"},
+       "the node is not a member of a cluster"},
+      {"loaded", !host.dataset.loading(), "the node is loading its data"},
+      {"leader", host.cluster.raft_status().leader != 0, "no leader is known"},
       {"caught up", monitor.caught_up(),
-       "it still lacks entries that were committed when it started"},
-      {"proxy", !process.proxy_error, "it can't connect to the leader to proxy clients"},
-      {"running", !process.stopping, "it is shutting down"},
+       "the node has not yet applied all entries that were committed when it started"},
+      {"proxy", !process.proxy_error, "the node cannot connect to the leader to proxy clients"},
+      {"running", !process.stopping, "the node is shutting down"},
   };
   if (const ShardPhase phase = host.dataset.shard().phase; phase != ShardPhase::kSingle) {
     checks.push_back({"shard", phase == ShardPhase::kServing,
-                      phase == ShardPhase::kLeft ? "its shard has left"
-                                                 : "its shard has not joined the others"});
+                      phase == ShardPhase::kLeft
+                          ? "the node's shard has left the cluster"
+                          : "the node's shard has not joined the other shards"});
   }
   return checks;
 }
@@ -79,7 +80,7 @@ std::optional<HttpResponse> answer_while_busy(const ClusterState& cluster,
   };
   const bool ready = busy.was_ready && !busy.hangs && status.leader != 0;
   const bool leads = status.role == raft::Role::kLeader && status.transfer_target == 0;
-  if (request.path == "/livez") return verdict(!busy.stuck, "ok", "the main thread hangs");
+  if (request.path == "/livez") return verdict(!busy.stuck, "ok", "the main thread is hung");
   if (request.path == "/readyz") return verdict(ready, "ok", "not ready");
   if (request.path == "/leader") return verdict(ready && leads, "leader", "not the leader");
   if (request.path != "/metrics") return std::nullopt;

@@ -27,12 +27,17 @@ Json number_or_null(const std::optional<uint64_t>& number) {
   return number ? Json(*number) : Json();
 }
 
-// The cluster's name on the status page: sentinel_name, or the first 8 characters of the cluster id
-// if that setting has its default, which would not tell clusters apart.
-std::string cluster_name(const NodeReport::Settings& settings, const std::string& cluster_id) {
-  const auto name = settings.find("sentinel_name");
-  if (name != settings.end() && name->second != "mymaster") return name->second;
-  return cluster_id.substr(0, 8);
+// The cluster's name on the status page: the first of these settings that was chosen, or else the
+// first 8 characters of its ID.
+std::string cluster_name(const Host& host) {
+  for (const std::string_view name : {"cluster_name", "sentinel_name"}) {
+    for (const Setting& setting :
+         host.settings.matching([name](std::string_view other) { return other == name; })) {
+      if (!setting.value.empty() && setting.value != "mymaster") return setting.value;
+    }
+  }
+  const std::string cluster_id = host.dataset.shard().record.topology.cluster_id;
+  return (cluster_id.empty() ? host.cluster.shard_id() : cluster_id).substr(0, 8);
 }
 
 // Returns the URL of a node's own status page; empty if the browser may be unable to reach it.
@@ -119,8 +124,10 @@ Json shards_json(const ClusterStatus& cluster, const std::string& forwarded_by) 
     if (summary == nullptr) continue;
     row.update(json_of(*summary));
     if (summary->severity < Severity::kWarning && !is_healthy(*link)) {
-      row.update({{"severity", severity_name(Severity::kWarning)},
-                  {"problem", "It lacks a change of users, functions or cluster-wide settings."}});
+      row.update(
+          {{"severity", severity_name(Severity::kWarning)},
+           {"problem",
+            "This shard has not applied a change to users, functions or cluster-wide settings."}});
     }
   }
   return array;
@@ -194,8 +201,8 @@ std::string status_json(const Host& host, const HealthMonitor& monitor, const Ev
   const BackupOfAllShards backup = backup_of_all_shards(cluster);
   const uint64_t since_us = std::min(since_s, UINT64_MAX / 1'000'000) * 1'000'000;
   Json json = {{"self", cluster.self},
-               {"cluster_id", host.cluster.cluster_id()},
-               {"cluster_name", cluster_name(monitor.own().settings, host.cluster.cluster_id())},
+               {"shard_id", host.cluster.shard_id()},
+               {"cluster_name", cluster_name(host)},
                {"time_ms", host.node.wall_us() / 1000},
                {"leader", cluster.leader},
                {"term", host.cluster.raft_status().term},

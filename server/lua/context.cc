@@ -144,7 +144,7 @@ int raise(lua_State* lua, const char* text) {
 }
 
 void raise_timeout(lua_State* lua) {
-  luaL_error(lua, "the time is over");
+  luaL_error(lua, "time limit exceeded");
 }
 
 // Requests an impossible size, because only a failed allocation raises the status LUA_ERRMEM.

@@ -87,12 +87,12 @@ int describe_error(lua_State* lua) {
 }
 
 std::string script_stopped_error(std::string_view why) {
-  return fmt::format("ERR the script was stopped {}. It has changed nothing", why);
+  return fmt::format("ERR the script was stopped {}. No changes were made", why);
 }
 
 std::string timeout_error(const Limits& limits) {
   return script_stopped_error(
-      fmt::format("after {} ms, the longest that one may take", limits.run_us / 1000));
+      fmt::format("because it exceeded the time limit of {} ms", limits.run_us / 1000));
 }
 
 std::string memory_limit(const Limits& limits) {
@@ -101,7 +101,7 @@ std::string memory_limit(const Limits& limits) {
 }
 
 std::string script_memory_error(const Limits& limits) {
-  return script_stopped_error("because it needs more than " + memory_limit(limits));
+  return script_stopped_error("because it exceeded the memory limit of " + memory_limit(limits));
 }
 
 // The last argument points to a std::function. The results are the stack that it leaves.
@@ -162,13 +162,13 @@ class Interpreter::LuaVm {
   std::string compile(std::string_view sha, std::string_view source, ScriptHost& host,
                       bool library) {
     if (source.size() > kSourceBytesMax) {
-      return fmt::format("ERR the {} has {} bytes, more than the {} that one may have",
+      return fmt::format("ERR the {} is {} bytes long, which exceeds the limit of {} bytes",
                          library ? "library" : "script", source.size(), kSourceBytesMax);
     }
     const std::string refused =
         library ? "ERR Error compiling function: " : "ERR Error compiling script (new function): ";
     // Precompiled byte code is refused: Lua does not verify it safely, so it could corrupt memory.
-    if (source.starts_with(LUA_SIGNATURE[0])) return refused + "byte code is not accepted";
+    if (source.starts_with(LUA_SIGNATURE[0])) return refused + "Lua bytecode is not allowed";
     context_.begin(host, 0, lua_, context_.limits().run_us, /*may_continue=*/true);
     const size_t bytes_before = bytes();
     const int status = load_text(lua_, source, library ? "@user_function" : "@user_script");
@@ -204,10 +204,10 @@ class Interpreter::LuaVm {
     const bool done = fits && status != LUA_ERRMEM && !context_.timed_out();
     if (!done) {
       reply.buffer().truncate_to(before);
-      reply.error(
-          context_.timed_out() ? timeout_error(limits)
-          : fits               ? script_memory_error(limits)
-                 : script_stopped_error("because its reply has more than " + memory_limit(limits)));
+      reply.error(context_.timed_out() ? timeout_error(limits)
+                  : fits               ? script_memory_error(limits)
+                                       : script_stopped_error("because its reply is larger than " +
+                                                              memory_limit(limits)));
     } else if (status != 0) {
       reply_error(run.function.empty() ? run.sha : run.function, reply);
     }
@@ -226,12 +226,12 @@ class Interpreter::LuaVm {
     end();
     std::string why;
     if (context_.timed_out()) {
-      why = "ERR FUNCTION LOAD timeout: a library may take " +
-            std::to_string(context_.limits().load_us / 1000) + " ms to load";
+      why = "ERR FUNCTION LOAD timeout: a library must load within " +
+            std::to_string(context_.limits().load_us / 1000) + " ms";
     } else if (status == LUA_ERRMEM) {
-      why = "ERR the library needs more than " + memory_limit(context_.limits());
+      why = "ERR the library exceeded the memory limit of " + memory_limit(context_.limits());
     } else if (status != 0) {
-      why = lua_istable(lua_, -1) ? field(lua_, "err") : "ERR the library can't be run";
+      why = lua_istable(lua_, -1) ? field(lua_, "err") : "ERR could not run the library";
     }
     done = !context_.timed_out() && status != LUA_ERRMEM;
     clear_stack();

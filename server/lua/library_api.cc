@@ -24,7 +24,7 @@ constexpr int kNamedArgsIndex = 4;  // the table that had the arguments by name
 const char* read_flags(lua_State* lua, uint32_t& flags) {
   constexpr uint64_t kNsPerFlag = 100;
   for (int i = 1;; ++i) {
-    if (!context_of(lua).spend_ns(kNsPerFlag)) return "ERR the time is over";
+    if (!context_of(lua).spend_ns(kNsPerFlag)) return "ERR time limit exceeded";
     lua_rawgeti(lua, -1, i);
     const bool end = lua_isnil(lua, -1);
     const char* text = lua_tostring(lua, -1);
@@ -120,7 +120,7 @@ const char* add_function(lua_State* lua, Registrations& all, uint32_t flags) {
   if (!lua_isnil(lua, kDescription)) function.description = description;
   all.text_bytes += name.size() + description.size();
   if (functions.size() >= kFunctionsMax || all.text_bytes > kFunctionTextMax) {
-    return "ERR a library may have at most 1000 functions, and 256 KB of names and descriptions";
+    return "ERR a library is limited to 1000 functions and 256 KB of names and descriptions";
   }
   functions.emplace(std::move(key), std::move(function));
   return nullptr;

@@ -173,7 +173,7 @@ void guard_coroutines(lua_State* lua) {
 
 int refuse_byte_code(lua_State* lua) {
   lua_pushnil(lua);
-  lua_pushliteral(lua, "byte code is not accepted");
+  lua_pushliteral(lua, "Lua bytecode is not allowed");
   return 2;
 }
 

@@ -96,7 +96,7 @@ class TlsWriter {
   using Piece = ByteStream::Piece;
 
   // libuv calls `on_sent` with `request` when it has sent such records.
-  TlsWriter(tls::Session& session, uv_stream_t* stream, uv_write_t& request, uv_write_cb on_sent)
+  TlsWriter(tls::Stream& session, uv_stream_t* stream, uv_write_t& request, uv_write_cb on_sent)
       : session_(session), stream_(stream), request_(request), on_sent_(on_sent) {}
 
   // Goes on until the socket is full. Returns how many plain bytes are sent completely, or an
@@ -121,7 +121,7 @@ class TlsWriter {
   int await_room(std::string_view records);
   int write_rest();
 
-  tls::Session& session_;
+  tls::Stream& session_;
   uv_stream_t* const stream_;
   uv_write_t& request_;
   const uv_write_cb on_sent_;
@@ -135,14 +135,14 @@ class TlsWriter {
 };
 
 int TlsWriter::encrypt_and_send(std::span<const Piece> pieces, size_t offset) {
-  std::array<char, tls::Session::kRecordBytes> scratch;
+  std::array<char, tls::Stream::kRecordBytes> scratch;
   PieceReader reader(pieces, offset);
   size_t sent = 0;
   while (!reader.empty() && !waits_for_room_ && sent < kEncryptedAtOnce) {
     // Otherwise the output would be copied each time that it grows by a record.
-    session_.output().reserve(reader.left(tls::Session::kBatchBytes) + kBatchOverheadBytes);
+    session_.output().reserve(reader.left(tls::Stream::kBatchBytes) + kBatchOverheadBytes);
     size_t batch = 0;
-    while (!reader.empty() && batch < tls::Session::kBatchBytes) {
+    while (!reader.empty() && batch < tls::Stream::kBatchBytes) {
       const std::string_view record = reader.next(scratch);
       if (!session_.encrypt(record)) return UV_EPROTO;
       batch += record.size();
@@ -215,11 +215,11 @@ std::optional<int> TlsWriter::continue_write(size_t plain_bytes, int status) {
 }  // namespace
 
 struct ByteStream::Tls {
-  Tls(std::unique_ptr<tls::Session> its_session, uv_stream_t* stream, uv_write_t& request,
+  Tls(std::unique_ptr<tls::Stream> its_session, uv_stream_t* stream, uv_write_t& request,
       uv_write_cb on_sent)
       : session(std::move(its_session)), writer(*session, stream, request, on_sent) {}
 
-  std::unique_ptr<tls::Session> session;  // null after detach(); then `writer` must not send
+  std::unique_ptr<tls::Stream> session;  // null after detach(); then `writer` must not send
   TlsWriter writer;
   uv_idle_t next_turn{};  // delivers input that the socket does not have any more
 };
@@ -412,7 +412,7 @@ void ByteStream::shut_down_output() {
 
 // --- TLS --------------------------------------------------------------------------------------
 
-void ByteStream::start_tls(std::unique_ptr<tls::Session> session) {
+void ByteStream::start_tls(std::unique_ptr<tls::Stream> session) {
   RAFTKV_CHECK(tls_ == nullptr && !reading_, "TLS begins with the first byte");
   plaintext_count_token_.reset();
   const uv_write_cb on_sent = [](uv_write_t* request, int status) {
@@ -431,7 +431,7 @@ Result<bool> ByteStream::step_handshake() {
   return done;
 }
 
-const tls::Session* ByteStream::tls() const {
+const tls::Stream* ByteStream::tls() const {
   return tls_ == nullptr ? nullptr : tls_->session.get();
 }
 
@@ -451,7 +451,7 @@ size_t ByteStream::buffered_output() const {
 // callback, which may stop reading, close the stream, or detach its TLS session.
 void ByteStream::decrypt() {
   for (int reads = 0; reads < kReadsAtOnce && reading_ && !is_closing(); ++reads) {
-    tls::Session& session = *tls_->session;
+    tls::Stream& session = *tls_->session;
     if (session.input_over()) return end_input(session.failed() ? UV_EPROTO : UV_EOF);
     const std::span<char> space = owner_.space();
     if (space.empty() || !reading_) break;
@@ -518,7 +518,7 @@ void TcpSocket::set_tcp_user_timeout(uint64_t timeout_ms) {
   if (fd < 0) return;
   const auto value = static_cast<unsigned>(timeout_ms);
   if (setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &value, sizeof value) != 0) {
-    LOG_FIRST_N(WARNING, 1) << "can't set TCP_USER_TIMEOUT: " << std::strerror(errno);
+    LOG_FIRST_N(WARNING, 1) << "could not set TCP_USER_TIMEOUT: " << std::strerror(errno);
   }
 }
 
@@ -574,7 +574,7 @@ Result<> ListeningSocket::open_unix(uv_loop_t* loop, const std::string& path, ui
   RAFTKV_CHECK(!is_open(), "a socket is opened once");
   const auto failure = [&](const std::string& why) {
     close([] {});
-    return std::unexpected("can't listen for clients on " + path + ": " + why +
+    return std::unexpected("could not listen for clients on " + path + ": " + why +
                            "; check --unixsocket");
   };
   port_ = std::make_unique<Port>(*this, loop, std::move(on_connection));

@@ -19,7 +19,7 @@
 #include <utility>
 
 #include "base/error.h"
-#include "base/tls/session.h"
+#include "base/tls/stream.h"
 #include "server/net/duplex_stream.h"
 #include "server/net/sockets.h"
 
@@ -51,7 +51,7 @@ class OpenSocket {
   friend class ListeningSocket;
 
   int descriptor_ = -1;  // -1: no socket, or the process had no descriptor left for it
-  std::unique_ptr<tls::Session> session_;
+  std::unique_ptr<tls::Stream> session_;
   std::shared_ptr<const void> plaintext_count_token_;  // see TlsPolicy
 };
 
@@ -109,13 +109,13 @@ class ByteStream final : public DuplexStream {
 
   // --- the handshake of TLS, before any other input or output. A ListeningSocket has made it
   // already for the connections that it offers.
-  void start_tls(std::unique_ptr<tls::Session> session);
+  void start_tls(std::unique_ptr<tls::Stream> session);
   // Performs one step of the handshake. False: call it again after Owner::on_input_waiting().
   Result<bool> step_handshake();
   // Owner::on_input_waiting() follows once, when the socket is readable. Nothing is read.
   void await_input();
   // Null if the connection has plain text.
-  const tls::Session* tls() const;
+  const tls::Stream* tls() const;
   std::string certificate_name() const { return tls() != nullptr ? tls()->verified_name() : ""; }
   // Describes an error `status` of this stream: the TLS error if there is one, else libuv's text.
   std::string error_text(int status) const;

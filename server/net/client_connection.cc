@@ -211,7 +211,7 @@ void ClientConnection::execute_from(std::string_view input, bool shared, bool ma
   account_memory();
   if (turn_over || !sink_->output().empty() || phase_ != Phase::kOpen) mark_dirty();
   if (!is_execution_paused() && input_.size() > context_.options.query_buffer_bytes_max) {
-    record_large_request("its requests take more than client-query-buffer-limit allows");
+    record_large_request("its buffered requests exceed client-query-buffer-limit");
     kill();
   }
 }
@@ -307,8 +307,8 @@ void ClientConnection::end_pause_after_guess(uint64_t now_ms) {
 // reaches, with commands in its body. The session recognizes the first lines of such a request.
 void ClientConnection::hang_up() {
   LOG_EVERY_T(WARNING, 60) << "client " << name_in_log(state())
-                           << " closed: it speaks HTTP. A web page may have tried to send commands "
-                              "to this node through somebody's browser";
+                           << " closed: received an HTTP request. A web page may be trying to send "
+                              "commands to this node through a user's browser";
   hung_up_ = true;
   kill();
 }
@@ -392,7 +392,7 @@ void ClientConnection::account_memory() {
                               output_.buffer_bytes(),
                    .unsent = unsent == 0 ? 0 : std::max(unsent, memory_.unsent)};
   if (!logged_in_) [[unlikely]] {
-    const tls::Session* tls = socket_ ? socket_->tls() : nullptr;
+    const tls::Stream* tls = socket_ ? socket_->tls() : nullptr;
     now.before_login =
         now.buffers + socket_bytes_ + (tls ? tls->memory() - tls->input_memory() : 0);
   }
@@ -460,8 +460,8 @@ void ClientConnection::write_replies() {
   if (hung_up_ || (killed_ && gets_pushes)) return close();
   if (sink_->overrun()) {
     LOG_EVERY_T(WARNING, 1) << "client " << name_in_log(state())
-                            << " closed: its unread messages exceed client-output-buffer-limit, "
-                            << "or do not fit into maxmemory-clients";
+                            << " closed: its pending messages exceed client-output-buffer-limit "
+                            << "or maxmemory-clients";
     return close_for_output();
   }
   if (output_.exceeds_limit(*sink_)) return close_for_output();
@@ -570,7 +570,7 @@ void ClientConnection::housekeep() {
   account_memory();  // TLS may have buffered a part of a record
   const bool must_log_in = !sink_->state().authenticated && !sink_->state().password_optional;
   if (must_log_in && now - anonymous_since_ms_ >= context_.options.login_timeout_ms) {
-    VLOG(1) << "client " << name_in_log(state()) << " closed: it has not logged in";
+    VLOG(1) << "client " << name_in_log(state()) << " closed: authentication timed out";
     return close();
   }
   // The kernel of a client that has crashed would reject unsent replies, so only a slow one has

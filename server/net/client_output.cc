@@ -46,10 +46,10 @@ bool ClientOutput::stalled(const ClientState& client) const {
   const bool scarce = context_.output_is_scarce && !client.no_evict;
   const size_t limit = scarce ? options.output_bytes_soft : options.output_bytes_hard;
   if (writer_.unsent() <= limit || quiet_ms < options.output_stall_ms) return false;
-  LOG(WARNING) << "client " << name_in_log(client) << " closed: for " << quiet_ms / 1000
-               << " s it has read nothing of " << writer_.unsent()
-               << " bytes of replies, more than " << limit
-               << (scarce ? ", and memory is short" : " (client-output-hard-bytes)");
+  LOG(WARNING) << "client " << name_in_log(client) << " closed: it stopped reading for "
+               << quiet_ms / 1000 << " s with " << writer_.unsent()
+               << " bytes of pending replies (the limit is " << limit
+               << (scarce ? " bytes while memory is low)" : " bytes)");
   return true;
 }
 
@@ -62,8 +62,8 @@ bool ClientOutput::exceeds_limit(RequestSink& sink) {
   if (!above_soft || above_soft_ms_ == 0) above_soft_ms_ = above_soft ? now : 0;
   const bool exceeds = (limit.hard_bytes != 0 && bytes >= limit.hard_bytes) ||
                        (above_soft && (now - above_soft_ms_) / 1000 > limit.soft_s);
-  LOG_IF(WARNING, exceeds) << "client " << name_in_log(sink.state()) << " closed: it has not read "
-                           << bytes << " bytes (client-output-buffer-limit)";
+  LOG_IF(WARNING, exceeds) << "client " << name_in_log(sink.state()) << " closed: " << bytes
+                           << " bytes of unread output exceed client-output-buffer-limit";
   return exceeds;
 }
 

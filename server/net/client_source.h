@@ -19,7 +19,7 @@ struct ClientSource {
   std::string local_address{};     // of the node: where the client has connected
   bool from_loopback = false;      // the client runs on the same machine as that node
   bool password_required = false;  // by that node, if it proxies the client
-  std::string certificate_name{};  // tls::Session::verified_name(), as that node has found it
+  std::string certificate_name{};  // tls::Stream::verified_name(), as that node has found it
   ClientChannel channel = ClientChannel::kTrusted;
 };
 

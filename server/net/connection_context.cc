@@ -51,8 +51,9 @@ bool ConnectionContext::is_overloaded() const {
 }
 
 void ConnectionContext::record_shortage() {
-  LOG_EVERY_T(WARNING, 10) << "this node is almost out of memory, so clients get only a quarter of "
-                           << "maxmemory-clients; lower maxmemory, or give this node more memory";
+  LOG_EVERY_T(WARNING, 10)
+      << "this node is almost out of memory, so client buffers are limited to 25% of "
+      << "maxmemory-clients; reduce maxmemory or add memory to this node";
   shortage_until_ms = uv_now(loop) + kShortageMs;
 }
 

@@ -20,7 +20,7 @@ size_t raise_fd_limit(size_t clients) {
   const rlim_t wanted = clients + kReservedDescriptors;
   rlimit limit{};
   if (getrlimit(RLIMIT_NOFILE, &limit) != 0) {
-    LOG(WARNING) << "can't read the limit on open files: " << std::strerror(errno);
+    LOG(WARNING) << "could not read the open file limit: " << std::strerror(errno);
     return clients;
   }
   if (limit.rlim_cur < wanted) {
@@ -36,11 +36,11 @@ size_t raise_fd_limit(size_t clients) {
   if (limit.rlim_cur >= wanted) return clients;
   const size_t open_files = limit.rlim_cur;
   const size_t fit = clients_that_fit(open_files);
-  LOG(WARNING)
-      << "only " << fit << " of " << clients << " clients fit: the limit on open files is "
-      << open_files << " and can't be raised. Raise it to " << wanted
-      << " (ulimit -n, LimitNOFILE= of a systemd unit, --ulimit nofile= of docker), or lower"
-      << " --maxclients";
+  LOG(WARNING) << "reducing maxclients from " << clients << " to " << fit
+               << ": the open file limit is " << open_files
+               << " and could not be increased. Increase it to " << wanted
+               << " (ulimit -n, LimitNOFILE= in systemd, --ulimit nofile= in Docker), or reduce"
+               << " --maxclients";
   return std::min(fit, clients);
 }
 

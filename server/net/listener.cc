@@ -11,6 +11,7 @@
 
 #include "base/check.h"
 #include "base/heap_reserve.h"
+#include "base/plural.h"
 #include "server/command/connection/access.h"
 #include "server/net/client_connection.h"
 #include "server/net/fd_limit.h"
@@ -38,7 +39,7 @@ constexpr std::string_view kProtectedMode =
     "-DENIED Redis is running in protected mode because protected mode is enabled and no password "
     "is set for the default user. In this mode connections are only accepted from the loopback "
     "interface. If you want to connect from external computers to Redis you may adopt one of the "
-    "following solutions: 1) Set up a password: write one into a file, and start each node with "
+    "following solutions: 1) Set up a password: write it to a file and start each node with "
     "--requirepass_file=FILE. 2) Just disable protected mode sending the command 'CONFIG SET "
     "protected-mode no' from the loopback interface by connecting to Redis from the same host the "
     "server is running, however MAKE SURE Redis is not publicly accessible from internet if you do "
@@ -48,14 +49,14 @@ constexpr std::string_view kProtectedMode =
 constexpr std::string_view kTlsRequired =
     "-NOTLS this port requires TLS: connect with rediss:// or --tls\r\n";
 constexpr std::string_view kLeaderLacksPassword =
-    "-DENIED this node requires a password, but the leader has none and can't check it. Give all "
-    "nodes the same --requirepass_file.\r\n";
+    "-DENIED this node requires a password, but the leader has none configured and cannot verify "
+    "it. Use the same --requirepass_file on all nodes.\r\n";
 constexpr std::string_view kLeaderRequiresTls =
-    "-DENIED the leader requires TLS, which this node does not. Give all nodes the same TLS "
-    "settings.\r\n";
+    "-DENIED the leader requires TLS, but this node does not. Use the same TLS settings on all "
+    "nodes.\r\n";
 constexpr std::string_view kLeaderRequiresCertificate =
-    "-DENIED the leader requires a client certificate, which this node does not. Give all nodes "
-    "the same TLS settings.\r\n";
+    "-DENIED the leader requires a client certificate, but this node does not. Use the same TLS "
+    "settings on all nodes.\r\n";
 
 // Tries once to send `reply` to a client that is not served. The caller must close it next.
 void send_refusal(ClientConnection& connection, std::string_view reply) {
@@ -222,8 +223,8 @@ bool ClientListener::Impl::has_room() {
 // Closes a connection that has not logged in, in favour of a new one.
 void ClientListener::Impl::drop_one_not_logged_in() {
   ClientConnection& connection = context_.not_logged_in.pop();
-  LOG_EVERY_T(WARNING, 60) << "too many connections have not logged in; some are closed, such as "
-                           << "that of " << connection.state().address;
+  LOG_EVERY_T(WARNING, 60) << "too many unauthenticated connections; closing some of them, "
+                           << "including " << connection.state().address;
   ++context_.stats->connections_rejected;
   send_refusal(connection, kTooManyClients);
   connection.close();
@@ -239,7 +240,7 @@ void ClientListener::Impl::shed_not_logged_in(size_t bytes_max) {
   std::ranges::sort(large, {}, [](const auto* one) { return one->memory().before_login; });
   for (; !large.empty() && context_.memory.before_login > bytes_max; large.pop_back()) {
     LOG_EVERY_T(WARNING, 60) << "client " << large.back()->state().address
-                             << " closed: it takes too much memory before its login";
+                             << " closed: it used too much memory before authentication";
     ++context_.stats->connections_rejected;
     large.back()->close();
   }
@@ -281,7 +282,7 @@ std::string_view ClientListener::Impl::reserve_proxy_slot(bool from_loopback) {
 void ClientListener::Impl::accept(ListeningSocket& listener, const OpenSession& open_session,
                                   int status) {
   if (status != 0) {
-    LOG_EVERY_N(WARNING, 1000) << "can't accept a client: " << uv_strerror(status);
+    LOG_EVERY_N(WARNING, 1000) << "could not accept a client connection: " << uv_strerror(status);
     return;
   }
   auto made = std::make_unique<ClientConnection>(context_, ++last_id_, ClientRoute::kDirect);
@@ -447,8 +448,8 @@ void ClientListener::Impl::evict_clients() {
   while (size_of(all) > limit) {
     ClientConnection& largest = *std::ranges::max_element(clients_, {}, rank)->second;
     LOG_EVERY_T(WARNING, 1) << "client " << name_in_log(largest.state())
-                            << " closed: its buffers take " << size_of(largest.memory())
-                            << " bytes, and those of all clients more than " << limit
+                            << " closed: its buffers use " << size_of(largest.memory())
+                            << " bytes, and the total for all clients exceeds " << limit
                             << " (maxmemory-clients)";
     shared -= std::min(shared, largest.memory().unsent);
     ++context_.stats->evicted_clients;
@@ -514,8 +515,8 @@ ClientBuffers ClientListener::Impl::buffers() const {
 
 void ClientListener::Impl::close_all() {
   if (!clients_.empty()) {
-    LOG(WARNING) << clients_.size()
-                 << " clients are cut off: their replies took longer than the grace";
+    LOG(WARNING) << "disconnecting " << plural(clients_.size(), "client")
+                 << " with pending replies because the grace period has expired";
   }
   while (!clients_.empty()) clients_.begin()->second->close();
 }

@@ -52,17 +52,17 @@ Result<> Multiplexer::receive(std::string_view batches) {
     while (count < group.size() && !reader.rest().empty()) {
       auto& [type, id, number, bytes] = group[count++];
       type = Record{reader.byte("a record's type")};
-      id = reader.varint("a stream's id");
+      id = reader.varint("a stream's ID");
       number = reader.varint("a record's number");
       if (type == Record::kOpen || type == Record::kData)
         bytes = reader.take(number, "a record's bytes");
     }
-    if (reader.failed()) return std::unexpected("a batch can't be read: " + reader.error());
+    if (reader.failed()) return std::unexpected("could not decode a batch: " + reader.error());
     const std::span<const Received> records(group.data(), count);
     if (role_ == Role::kServer) preview(records);
     for (const Received& record : records) {
       if (dispatch(record)) continue;
-      return std::unexpected(fmt::format("a record of type {} for stream {} is out of place",
+      return std::unexpected(fmt::format("unexpected record of type {} for stream {}",
                                          std::to_underlying(record.type), record.id));
     }
   }

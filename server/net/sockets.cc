@@ -24,14 +24,15 @@ constexpr uint32_t kLoopbackNet = 127;
 std::string listen_error_advice(int error, const char* flag) {
   switch (error) {
     case UV_EADDRINUSE:
-      return fmt::format("end the process that uses it, or choose another port with {}", flag);
+      return fmt::format("stop the process that is using the port, or choose another port with {}",
+                         flag);
     case UV_EADDRNOTAVAIL:
       return fmt::format(
-          "no interface of this machine has that address: correct {}, or, if the settings were "
-          "copied from another node, --node_id",
+          "no network interface on this machine has that address; correct {}. If the settings were "
+          "copied from another node, also check --node_id",
           flag);
     case UV_EACCES:
-      return fmt::format("ports below 1024 need a privilege, choose another one with {}", flag);
+      return fmt::format("ports below 1024 require privileges; choose another port with {}", flag);
     default:
       return fmt::format("check {}", flag);
   }
@@ -158,13 +159,13 @@ Result<sockaddr_storage> listen_address(const ListenRequest& request) {
   const bool any = request.host.empty() || request.host == "*";
   const LookupResult found = look_up(any ? "0.0.0.0" : request.host);
   if (found) return with_port(found->front(), request.port);
-  return std::unexpected(fmt::format("can't listen for {} on {}: {}; check {}", request.purpose,
+  return std::unexpected(fmt::format("could not listen for {} on {}: {}; check {}", request.purpose,
                                      format_host_port(request.host, request.port),
                                      gai_strerror(found.error()), request.flag));
 }
 
 std::string listen_error(const ListenRequest& request, int error) {
-  return fmt::format("can't listen for {} on {}: {}; {}", request.purpose,
+  return fmt::format("could not listen for {} on {}: {}; {}", request.purpose,
                      format_host_port(request.host, request.port), uv_strerror(error),
                      listen_error_advice(error, request.flag));
 }
@@ -173,7 +174,7 @@ Result<> bind_unix_socket(int socket, const std::string& path, uint32_t mode) {
   sockaddr_un address{.sun_family = AF_UNIX, .sun_path = {}};
   if (path.size() >= sizeof address.sun_path) {
     return std::unexpected(
-        fmt::format("the path has more than {} bytes", sizeof address.sun_path - 1));
+        fmt::format("the path is longer than {} bytes", sizeof address.sun_path - 1));
   }
   path.copy(address.sun_path, path.size());
   if (is_stale_unix_socket(address)) ::unlink(path.c_str());
@@ -183,7 +184,7 @@ Result<> bind_unix_socket(int socket, const std::string& path, uint32_t mode) {
     return {};
   }
   if (errno != EADDRINUSE) return std::unexpected(std::strerror(errno));
-  return std::unexpected("another process listens there, or the file is not a socket");
+  return std::unexpected("another process is listening on this path, or the file is not a socket");
 }
 
 void ignore_sigpipe() {

@@ -16,7 +16,7 @@ namespace raftkv::server {
 
 namespace {
 
-constexpr std::string_view kTooMany = "too many connections are in their handshake";
+constexpr std::string_view kTooMany = "too many handshakes are in progress";
 constexpr uint64_t kHandshakeTickMsMax = 50;
 
 }  // namespace
@@ -43,8 +43,8 @@ class TlsAcceptor::Candidate final : private ByteStream::Owner {
     if (stream_.tls() == nullptr) {
       // Skip the costly signature for a client that hung up while queued. Under overload, that
       // work would keep the queue so long that the next clients give up, too.
-      if (stream_.socket().has_hung_up()) return fail("it has closed the connection");
-      stream_.start_tls(tls::Session::accept(tls_config_->context, tls_config_->clients));
+      if (stream_.socket().has_hung_up()) return fail("the remote side closed the connection");
+      stream_.start_tls(tls::Stream::accept(tls_config_->context, tls_config_->clients));
       begun_ms_ = uv_now(acceptor_.loop_);
       acceptor_.begun_.push(*this, source_of(remote_));
     }
@@ -111,7 +111,7 @@ class TlsAcceptor::Candidate final : private ByteStream::Owner {
     if (tls_config().mode != TlsMode::kRequire) return hand_over();
     const ByteStream::Piece refusal = ByteStream::piece(acceptor_.policy_.plain_refusal);
     stream_.try_write({&refusal, 1});
-    fail("it does not use TLS, which --tls=require demands");
+    fail("the client is not using TLS, but --tls=require is set");
   }
 
   void hand_over() {
@@ -218,15 +218,15 @@ void TlsAcceptor::expire_handshakes() {
   if (!first_steps_.empty()) run_in_each_turn();
   for (const auto& [id, candidate] : candidates_) {
     if (uv_now(loop_) - candidate->accepted_ms() < policy_.handshake_timeout_ms) return;
-    candidate->give_up("no handshake in time");
+    candidate->give_up("the handshake timed out");
   }
 }
 
 void TlsAcceptor::report(const Candidate& candidate, std::string_view failure) {
   ++policy_.failures;
   if (!failures_.should_log(failure, uv_now(loop_))) return;
-  LOG(WARNING) << "no TLS connection with " << format_address(candidate.remote())
-               << " at the port for " << purpose_ << ": " << failure << failures_.suffix();
+  LOG(WARNING) << "could not establish a TLS connection with " << format_address(candidate.remote())
+               << " on the port for " << purpose_ << ": " << failure << failures_.suffix();
 }
 
 void TlsAcceptor::close(std::function<void()> closed) {

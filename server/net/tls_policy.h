@@ -9,7 +9,7 @@
 #include <string_view>
 
 #include "base/tls/context.h"
-#include "base/tls/session.h"
+#include "base/tls/stream.h"
 
 namespace raftkv::server {
 

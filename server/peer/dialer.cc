@@ -42,9 +42,9 @@ class Dialer::Attempt final : public FrameStream::Owner {
     if (stream_ == nullptr && waited_ms >= kFreshAnswerMs && connect_by_name()) return;
     if (waited_ms < dialer_.options_.handshake_timeout_ms) return;
     if (stream_ == nullptr) {
-      return end(fmt::format("the name server has not answered for {} yet", request_.host));
+      return end(fmt::format("DNS lookup for {} timed out", request_.host));
     }
-    stream_->close(handshake_ ? "no answer to the handshake in time" : "no connection in time");
+    stream_->close(handshake_ ? "handshake timed out" : "connection timed out");
   }
 
   void cancel() {
@@ -75,12 +75,12 @@ class Dialer::Attempt final : public FrameStream::Owner {
 
   // Returns a TLS session, or null to dial in plain text. The certificate is not verified, as the
   // peer handshake authenticates. The SNI name tells packet captures and test proxies who dials.
-  std::unique_ptr<tls::Session> new_session() const {
+  std::unique_ptr<tls::Stream> new_session() const {
     const PeerOptions& options = dialer_.options_;
     if (options.tls < PeerTls::kPrefer) return nullptr;
-    return tls::Session::connect(options.tls_context,
-                                 fmt::format("from-{}.raftkv.invalid", options.self_id),
-                                 tls::Verify::kNo);
+    return tls::Stream::connect(options.tls_context,
+                                fmt::format("from-{}.raftkv.invalid", options.self_id),
+                                tls::Verify::kNo);
   }
 
   void on_connected() override {
@@ -114,7 +114,7 @@ class Dialer::Attempt final : public FrameStream::Owner {
 
   Result<> on_welcome(const Hello& welcome) {
     if (auto verdict = validate(welcome); !verdict) {
-      verdict.error().text.insert(0, "we refuse it: ");
+      verdict.error().text.insert(0, "rejected by this node: ");
       return fail(verdict.error());
     }
     std::exchange(done_, nullptr)(Connection{.stream = stream_, .welcome = welcome});

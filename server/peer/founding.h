@@ -29,7 +29,7 @@ PeerError cluster_mismatch(const Hello& theirs, const Hello& own);
 // Refuses a dialler whose --cluster_name is not `own_name`. Members of one cluster may lack the
 // name, so that a running cluster can get one node by node.
 PeerError cluster_name_mismatch(const Hello& theirs, const std::string& own_name,
-                                const std::string& own_cluster_id);
+                                const std::string& own_shard_id);
 
 // Refuses member `id` because its data directory was wiped or replaced.
 PeerError replaced_directory_refusal(uint64_t id);

@@ -71,19 +71,19 @@ Result<std::optional<size_t>> FrameReader::payload_length() const {
   if (bytes.size() < kFrameHeaderBytes) return std::nullopt;
   const auto version = load_fixed<uint8_t>(bytes.data() + kVersionAt);
   if (version != kFrameVersion) {
-    return std::unexpected(
-        fmt::format("unknown frame version {} (this node speaks {})", version, kFrameVersion));
+    return std::unexpected(fmt::format("unknown frame version {} (this node supports version {})",
+                                       version, kFrameVersion));
   }
   const auto type = load_fixed<uint8_t>(bytes.data() + kTypeAt);
   if (!is_known_frame_type(type))
     return std::unexpected(fmt::format("unknown frame type {}", type));
   if (load_fixed<uint16_t>(bytes.data() + kZeroAt) != 0) {
-    return std::unexpected(std::string("reserved bytes of a frame header are not zero"));
+    return std::unexpected(std::string("invalid frame header: reserved bytes are not zero"));
   }
   const size_t length = load_fixed<uint32_t>(bytes.data() + kLengthAt);
   if (length > payload_bytes_max_) {
     return std::unexpected(
-        fmt::format("a frame of {} bytes, more than the {} allowed", length, payload_bytes_max_));
+        fmt::format("frame of {} bytes exceeds the limit of {} bytes", length, payload_bytes_max_));
   }
   return length;
 }
@@ -101,7 +101,7 @@ Result<std::optional<Frame>> FrameReader::next() {
   const std::string_view payload(header + kFrameHeaderBytes, *length);
   if (load_fixed<uint64_t>(header + kChecksumAt) != checksum(header, payload)) {
     return std::unexpected(
-        std::string("a frame's checksum is wrong: bytes were changed on the way"));
+        std::string("frame checksum mismatch: the data was corrupted in transit"));
   }
   returned_frame_bytes_ = expected_frame_bytes_;
   expected_frame_bytes_ = 0;

@@ -22,7 +22,7 @@ FrameStream::FrameStream(uv_loop_t* loop, Owner& owner, size_t payload_bytes_max
       reader_(payload_bytes_max),
       received_ms_(uv_now(loop)) {}
 
-void FrameStream::connect(const sockaddr_storage& address, std::unique_ptr<tls::Session> session) {
+void FrameStream::connect(const sockaddr_storage& address, std::unique_ptr<tls::Stream> session) {
   session_ = std::move(session);
   const int error = stream_.connect(address);
   if (error != 0) fail(error);
@@ -41,7 +41,8 @@ void FrameStream::on_connected(int status) {
 void FrameStream::on_input_waiting() {
   const auto done = stream_.step_handshake();
   if (!done) {
-    return close("no TLS (" + done.error().text + "); does that node have --peer_tls=off?");
+    return close("TLS handshake failed (" + done.error().text +
+                 "); check whether the peer is running with --peer_tls=off");
   }
   if (*done) on_connected(0);
 }
@@ -176,7 +177,7 @@ void FrameStream::close(std::string reason) {
 void FrameStream::fail(int status) {
   if (is_closing()) return;
   error_ = status;
-  close(status == UV_EOF ? "the other side closed the connection" : stream_.error_text(status));
+  close(status == UV_EOF ? "connection closed by peer" : stream_.error_text(status));
 }
 
 void FrameStream::on_closed() {

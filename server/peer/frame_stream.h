@@ -44,7 +44,7 @@ class FrameStream final : private ByteStream::Owner {
 
   // Begins to connect; a failure, also an immediate one, is reported by on_closed().
   // With a `session`, Owner::on_connected() comes after the handshake of TLS.
-  void connect(const sockaddr_storage& address, std::unique_ptr<tls::Session> session = nullptr);
+  void connect(const sockaddr_storage& address, std::unique_ptr<tls::Stream> session = nullptr);
   // Takes the next connection of `listener` and begins to read. on_closed() reports a failure.
   void accept(ListeningSocket& listener);
   // The same for a connection that another stream has handed over.
@@ -126,7 +126,7 @@ class FrameStream final : private ByteStream::Owner {
   uv_loop_t* loop_;
   Owner* owner_;
   ByteStream stream_;
-  std::unique_ptr<tls::Session> session_;  // until TCP is connected
+  std::unique_ptr<tls::Stream> session_;  // until TCP is connected
   FrameReader reader_;
   // Frames queued for flush(). Small frames share a string, so that the write needs few iovecs.
   std::vector<std::string> pending_;

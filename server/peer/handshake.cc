@@ -38,18 +38,18 @@ std::string encode_refusal(const PeerError& refusal) {
 PeerError decode_refusal(std::string_view bytes) {
   constexpr size_t kTextLengthAt = 1 + sizeof(uint64_t);
   constexpr size_t kTextAt = kTextLengthAt + sizeof(uint16_t);
-  if (bytes.size() < kTextAt) return peer_refusal("it refuses us");
+  if (bytes.size() < kTextAt) return peer_refusal("rejected by the peer");
   const std::string_view text = bytes.substr(kTextAt, load_fixed<uint16_t>(&bytes[kTextLengthAt]));
   return {.code = std::max(static_cast<PeerError::Code>(bytes[0]), PeerError::Code::kRefused),
           .node = load_fixed<uint64_t>(&bytes[1]),
-          .text = "it refuses us: " + printable(text),
+          .text = "rejected by the peer: " + printable(text),
           .advice = printable(bytes.substr(kTextAt + text.size()))};
 }
 
 PeerError no_common_secret(std::string text) {
   return {.code = PeerError::Code::kNoCommonSecret,
           .text = std::move(text),
-          .advice = "give both the same --cluster_secret_file"};
+          .advice = "use the same --cluster_secret_file on both nodes"};
 }
 
 std::string new_nonce() {
@@ -103,8 +103,8 @@ std::expected<OutgoingHandshake::Step, PeerError> OutgoingHandshake::on_frame(co
   if (frame.type == FrameType::kRefusal) {
     if (frame.payload.empty()) {
       return std::unexpected(
-          no_common_secret("it refuses us and does not say why, which happens when two nodes have "
-                           "no secret in common"));
+          no_common_secret("rejected by the peer without a reason; this usually means that the "
+                           "cluster secrets differ"));
     }
     const auto bytes = proved(kRefusalProofLabel, frame.payload);
     return std::unexpected(bytes ? decode_refusal(*bytes) : no_common_secret(bytes.error().text));
@@ -116,8 +116,8 @@ std::expected<OutgoingHandshake::Step, PeerError> OutgoingHandshake::on_frame(co
     if (!hello) return std::unexpected(peer_failure(hello.error().text));
     return Step{.welcome = std::move(*hello)};
   }
-  return std::unexpected(peer_failure(
-      fmt::format("it sent a frame of type {} out of place", static_cast<unsigned>(frame.type))));
+  return std::unexpected(
+      peer_failure(fmt::format("unexpected frame of type {}", static_cast<unsigned>(frame.type))));
 }
 
 // Verifies the HMAC at the start of `payload`, and returns the bytes after it.
@@ -129,7 +129,7 @@ Result<std::string_view> OutgoingHandshake::proved(std::string_view role,
       equal(proof, prove(secret_, channel_, {role, hello_, challenge_, said}))) {
     return said;
   }
-  return fault("it does not know the cluster's secret: somebody else answers at this address");
+  return fault("wrong cluster secret: the process at this address is not a node of this cluster");
 }
 
 // --- the acceptor -----------------------------------------------------------------------------
@@ -151,8 +151,8 @@ Result<Hello> IncomingHandshake::check(std::string_view proof) {
   });
   if (known == secrets_.end()) {
     return fault(
-        "it does not know the cluster's secret: it is not a node of this cluster, or has another "
-        "--cluster_secret_file than this one");
+        "wrong cluster secret: the peer is not a node of this cluster, "
+        "or uses a different --cluster_secret_file");
   }
   secret_ = *known;
   return decode_hello(hello_);

@@ -18,7 +18,7 @@ constexpr size_t kFoundersBytesMax = kFoundersMax * kFounderBytes;
 constexpr size_t kAddressPairBytesMax = 2 * (kHostBytesMax + sizeof "[]:65535@");
 static_assert(kFoundersMax == raft::Configuration::kVotersMax);
 // The largest hello must fit in a handshake frame. Each short field counts as 64 bytes.
-static_assert(kMagic.size() + kClusterIdBytesMax + 2 * kHostBytesMax + kMarkBytesMax +
+static_assert(kMagic.size() + kShardIdBytesMax + 2 * kHostBytesMax + kMarkBytesMax +
                   kFoundersBytesMax + 2 * kAddressPairBytesMax + kImportDigestBytesMax +
                   kClusterNameBytesMax + 20 * 64 <
               kHandshakeBytesMax);
@@ -31,7 +31,7 @@ enum Tag : uint8_t {
   kHighestVersion = 3,
   kIncarnation = 4,
   kTargetId = 5,
-  kClusterId = 6,
+  kShardId = 6,
   kPurpose = 7,
   kClaimIndex = 9,
   kClaimCommitted = 10,
@@ -116,7 +116,7 @@ bool get_optional(const TaggedFields& fields, Hello& hello) {
 }  // namespace
 
 void encode_hello(const Hello& hello, std::string& out) {
-  RAFTKV_CHECK(hello.cluster_id.size() <= kClusterIdBytesMax, "the cluster id is too long");
+  RAFTKV_CHECK(hello.shard_id.size() <= kShardIdBytesMax, "the shard ID is too long");
   RAFTKV_CHECK(hello.client_host.size() <= kHostBytesMax, "the host name is too long");
   RAFTKV_CHECK(hello.peer_host.size() <= kHostBytesMax, "the host name is too long");
   out.append(kMagic);
@@ -125,7 +125,7 @@ void encode_hello(const Hello& hello, std::string& out) {
   put_field(out, kHighestVersion, hello.highest_version);
   put_field(out, kIncarnation, hello.incarnation);
   put_field(out, kTargetId, hello.target_id);
-  put_field(out, kClusterId, hello.cluster_id);
+  put_field(out, kShardId, hello.shard_id);
   put_field(out, kPurpose, static_cast<uint8_t>(hello.purpose));
   if (hello.claim) {
     put_field(out, kClaimIndex, hello.claim->index);
@@ -141,23 +141,24 @@ void encode_hello(const Hello& hello, std::string& out) {
 }
 
 Result<Hello> decode_hello(std::string_view bytes) {
-  if (!bytes.starts_with(kMagic)) return std::unexpected(std::string("this is no RaftKV peer"));
+  if (!bytes.starts_with(kMagic))
+    return std::unexpected(std::string("the peer is not a RaftKV node"));
   const auto fields = TaggedFields::parse(bytes.substr(kMagic.size()));
-  if (!fields) return std::unexpected("the hello can't be read: " + fields.error().text);
+  if (!fields) return std::unexpected("could not parse the hello message: " + fields.error().text);
   Hello hello;
   uint8_t purpose = 0;
   const bool whole =
       fields->get(kNodeId, hello.node_id) && fields->get(kLowestVersion, hello.lowest_version) &&
       fields->get(kHighestVersion, hello.highest_version) &&
       fields->get(kIncarnation, hello.incarnation) && fields->get(kTargetId, hello.target_id) &&
-      fields->get(kClusterId, kClusterIdBytesMax, hello.cluster_id) &&
-      fields->get(kPurpose, purpose) && get_claim(*fields, hello.claim) &&
+      fields->get(kShardId, kShardIdBytesMax, hello.shard_id) && fields->get(kPurpose, purpose) &&
+      get_claim(*fields, hello.claim) &&
       fields->get(kClientHost, kHostBytesMax, hello.client_host) &&
       fields->get(kClientPort, hello.client_port) &&
       fields->get(kPeerHost, kHostBytesMax, hello.peer_host) &&
       fields->get(kPeerPort, hello.peer_port) && fields->get(kNonce, kNonceBytes, hello.nonce) &&
       get_optional(*fields, hello);
-  if (!whole) return std::unexpected(std::string("the hello is incomplete or malformed"));
+  if (!whole) return std::unexpected(std::string("the hello message is incomplete or malformed"));
   hello.purpose = static_cast<Purpose>(purpose);
   return hello;
 }

@@ -15,16 +15,16 @@ namespace raftkv::server {
 
 // The versions of the peer protocol that this program speaks after the handshake. The handshake
 // itself has tagged fields (server/peer/tagged_fields.h), so that any two releases can exchange a
-// hello. Versions before 9 were never released.
-inline constexpr uint32_t kPeerProtocolLowest = 9;
-inline constexpr uint32_t kPeerProtocolVersion = 9;
+// hello. Versions before 10 were never released.
+inline constexpr uint32_t kPeerProtocolLowest = 10;
+inline constexpr uint32_t kPeerProtocolVersion = 10;
 
 // The largest payload of a frame during the handshake.
 inline constexpr size_t kHandshakeBytesMax = 4608;
 // The longest join request text. The welcome frame that answers a join request may exceed
 // kHandshakeBytesMax by this much.
 inline constexpr size_t kJoinRequestBytesMax = 8192;
-inline constexpr size_t kClusterIdBytesMax = 255;
+inline constexpr size_t kShardIdBytesMax = 255;
 inline constexpr size_t kClusterNameBytesMax = 127;
 inline constexpr size_t kHostBytesMax = 255;
 inline constexpr size_t kMarkBytesMax = 255;
@@ -60,7 +60,7 @@ struct Hello {
   uint32_t highest_version = kPeerProtocolVersion;
   uint64_t incarnation = 0;
   uint64_t target_id = 0;  // the node that the sender expects to talk to
-  std::string cluster_id{};
+  std::string shard_id{};
   Purpose purpose = Purpose::kMessages;
   std::optional<MembershipClaim> claim{};  // nothing if its own log does not name it as a member
   // The sender's address. A node that knows no members yet sends its replies there.
@@ -76,7 +76,7 @@ struct Hello {
   // The incarnations of the cluster's founders, by id (server/peer/founding.h). Empty if the sender
   // joins and has met no member yet. While it is founding: the listed ids, with 0.
   std::map<uint64_t, uint64_t> founders{};
-  uint64_t list_digest = 0;  // not 0 while the sender is founding; `cluster_id` may be empty then
+  uint64_t list_digest = 0;     // not 0 while the sender is founding; `shard_id` may be empty then
   std::string import_digest{};  // Identity::import_digest
   // Both are "client_host:port@peer_host:port", or empty.
   std::string listed_address{};  // of the sender, in its own --cluster

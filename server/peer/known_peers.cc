@@ -75,22 +75,22 @@ Result<KnownPeers> KnownPeers::open(const std::string& data_dir) {
   if (!file.valid()) {
     if (errno == ENOENT) return peers;
     return std::unexpected(
-        fmt::format("{} can't be read: {}; make it accessible to the user that runs this server",
+        fmt::format("could not read {}: {}; make it accessible to the user that runs this server",
                     path, reason(errno)));
   }
   std::string text;
   for (char buffer[4096]; text.size() <= kKnownPeersBytesMax;) {
     const ssize_t got = ::read(file.get(), buffer, sizeof buffer);
-    if (got < 0) return std::unexpected(fmt::format("{} can't be read: {}", path, reason(errno)));
+    if (got < 0) return std::unexpected(fmt::format("could not read {}: {}", path, reason(errno)));
     if (got == 0) break;
     text.append(buffer, static_cast<size_t>(got));
   }
   auto known = decode_peers(text);
   if (!known) {
     return std::unexpected(fmt::format(
-        "{} is damaged or of another release: restore it from a backup; or, if no other member's "
-        "data directory was wiped since this node ran last, delete it, and the node learns the "
-        "members again",
+        "{} is damaged or was written by a different release; restore it from a backup. "
+        "Alternatively, if no other member's data directory has been wiped since this node "
+        "last ran, delete the file and the node will rebuild it",
         path));
   }
   peers.peers_ = std::move(*known);
@@ -113,7 +113,7 @@ Result<> KnownPeers::write() {
   if (written) return {};
   return std::unexpected(
       written.error().text +
-      "; make room on its disk, or make it accessible to the user that runs this server");
+      "; free up disk space, or make the file accessible to the user that runs this server");
 }
 
 }  // namespace raftkv::server

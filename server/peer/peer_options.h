@@ -48,7 +48,7 @@ enum class PeerTls : uint8_t {
 struct PeerOptions {
   // Set if several threads run the transport's loop in turns: each holds this lock meanwhile.
   Mutex* lock = nullptr;
-  std::string cluster_id;
+  std::string shard_id;
   std::string cluster_name;  // may be empty
   uint64_t self_id = 0;
   uint64_t incarnation = 0;
@@ -62,7 +62,7 @@ struct PeerOptions {
   bool joining = false;
   // As in PeerRegistry::Options.
   std::vector<Member> listed;
-  std::function<void(const Founders& founders, const std::string& cluster_id)> on_founded;
+  std::function<void(const Founders& founders, const std::string& shard_id)> on_founded;
   std::function<void()> on_reached;
   std::function<void(const Founders& founders)> on_joined;
   std::function<void(uint64_t by)> on_claimed;

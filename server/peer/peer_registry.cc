@@ -45,10 +45,10 @@ std::optional<Member> parse_stored_member(uint64_t id, const std::string& text) 
 
 PeerError second_process_refusal(PeerError::Code code, uint64_t id) {
   return {.code = code,
-          .text = fmt::format("node {} is connected already, as another process", id),
+          .text = fmt::format("another process is already connected as node {}", id),
           .advice =
-              "after a crash of its machine this ends in a few seconds. Otherwise two copies of "
-              "its data directory are in use"};
+              "if the node's machine crashed, this error will clear within a few seconds. "
+              "Otherwise, two processes are running with copies of the same data directory"};
 }
 
 // Whether `hello` is from another process with the same data directory.
@@ -78,7 +78,7 @@ PeerRegistry::PeerRegistry(Options options) : options_(std::move(options)) {
 void PeerRegistry::restore(const storage::Identity& identity) {
   const std::vector<Member> first = first_members(identity, options_.listed);
   founding_ = !identity.has_cluster();
-  if (!founding_) options_.cluster_id = identity.cluster_id;
+  if (!founding_) options_.shard_id = identity.shard_id;
   options_.incarnation = identity.incarnation;
   options_.joining = first.empty();
   founders_ = founders_of(identity);
@@ -176,7 +176,7 @@ Hello PeerRegistry::hello(uint64_t target_id, Purpose purpose) const {
   Hello hello{.node_id = self_id(),
               .incarnation = options_.incarnation,
               .target_id = target_id,
-              .cluster_id = options_.cluster_id,
+              .shard_id = options_.shard_id,
               .purpose = purpose,
               .client_host = where.client_host,
               .client_port = where.client_port,
@@ -213,15 +213,15 @@ void PeerRegistry::found_if_complete() {
     if (awaits(id)) return;
     founders[id] = peer.incarnation;
   }
-  found(founders, options_.cluster_id.empty() ? cluster_id_of(founders, import_digest_)
-                                              : options_.cluster_id);
+  found(founders,
+        options_.shard_id.empty() ? shard_id_of(founders, import_digest_) : options_.shard_id);
 }
 
-void PeerRegistry::found(Founders founders, std::string cluster_id) {
-  options_.on_founded(founders, cluster_id);
+void PeerRegistry::found(Founders founders, std::string shard_id) {
+  options_.on_founded(founders, shard_id);
   founding_ = false;
   founders_ = std::move(founders);
-  options_.cluster_id = std::move(cluster_id);
+  options_.shard_id = std::move(shard_id);
 }
 
 // --- validation -------------------------------------------------------------------------------
@@ -231,31 +231,31 @@ PeerError PeerRegistry::incompatibility(const Hello& hello) const {
   const Hello own = this->hello(hello.node_id, hello.purpose);
   if (!common_version(hello, own)) {
     return peer_refusal(
-        fmt::format(
-            "node {} speaks versions {} to {} of the peer protocol, node {} speaks {} to {}",
-            hello.node_id, hello.lowest_version, hello.highest_version, self_id(),
-            own.lowest_version, own.highest_version),
-        "run programs that have one in common, as raftkv-server --version tells");
+        fmt::format("incompatible peer protocols: node {} supports versions {} to {}, "
+                    "but node {} supports {} to {}",
+                    hello.node_id, hello.lowest_version, hello.highest_version, self_id(),
+                    own.lowest_version, own.highest_version),
+        "use releases that support a common protocol version (see 'raftkv-server --version')");
   }
   if (PeerError mismatch = cluster_mismatch(hello, own)) return mismatch;
   if (hello.node_id == self_id()) {
-    return peer_refusal(fmt::format("two nodes claim the id {}", self_id()));
+    return peer_refusal(fmt::format("two nodes are using node ID {}", self_id()));
   }
   if (hello.target_id != self_id()) {
-    return {.code = PeerError::Code::kOtherNode,
-            .node = self_id(),
-            .text = fmt::format(
-                "this is node {}, not node {}: the addresses of the members are mixed up",
-                self_id(), hello.target_id)};
+    return {
+        .code = PeerError::Code::kOtherNode,
+        .node = self_id(),
+        .text = fmt::format("this is node {}, not node {}: the member addresses are misconfigured",
+                            self_id(), hello.target_id)};
   }
   return {};
 }
 
 // Refuses an incompatible node. If this node is still founding and the sender has finished, adopts
-// the sender's founders and cluster id: being compatible, they include this node.
+// the sender's founders and shard ID: being compatible, they include this node.
 PeerVerdict PeerRegistry::check_compatible(const Hello& hello) {
   if (PeerError wrong = incompatibility(hello)) return std::unexpected(std::move(wrong));
-  if (founding_ && !hello.founding()) found(hello.founders, hello.cluster_id);
+  if (founding_ && !hello.founding()) found(hello.founders, hello.shard_id);
   return {};
 }
 
@@ -273,7 +273,7 @@ bool PeerRegistry::is_claimed_by(const Hello& hello) const {
   const bool alone = founders_.size() == 1 && founders_.contains(self_id()) && self_is_member() &&
                      members_.size() == 1;
   return alone && hello.claim && hello.target_id == self_id() && !hello.founding() &&
-         hello.cluster_id == options_.cluster_id && !hello.founders.empty() &&
+         hello.shard_id == options_.shard_id && !hello.founders.empty() &&
          hello.founders != founders_;
 }
 
@@ -287,10 +287,11 @@ PeerVerdict PeerRegistry::validate_process(const Hello& hello, const Probe& prob
   std::optional<Peer::Rival>& rival = found->second.rival;
   const bool proved = rival && rival->pongs >= kPongsAsProof;
   if (proved && rival->run == hello.run) {
-    return std::unexpected(
-        PeerError{.code = PeerError::Code::kDuplicate,
-                  .text = fmt::format("node {} runs twice, with two copies of its data directory",
-                                      hello.node_id)});
+    return std::unexpected(PeerError{
+        .code = PeerError::Code::kDuplicate,
+        .text = fmt::format(
+            "two instances of node {} are running, each with a copy of the same data directory",
+            hello.node_id)});
   }
   const Hello* const stored = probe.welcome;
   if (is_second_process(hello) ||
@@ -300,11 +301,11 @@ PeerVerdict PeerRegistry::validate_process(const Hello& hello, const Probe& prob
   }
   if (probe.pending && found->second.run != hello.run &&
       has_other_address(hello, member(hello.node_id))) {
-    return std::unexpected(PeerError{
-        .code = PeerError::Code::kProbing,
-        .text = fmt::format(
-            "node {} has a new address, and must wait until its stored address has been tried",
-            hello.node_id)});
+    return std::unexpected(
+        PeerError{.code = PeerError::Code::kProbing,
+                  .text = fmt::format("node {} has a new address; checking that it is no longer "
+                                      "running at its previous address",
+                                      hello.node_id)});
   }
   return {};
 }
@@ -323,8 +324,8 @@ PeerVerdict PeerRegistry::validate(const Hello& hello, const Probe& probe) {
   if (hello.purpose != Purpose::kMessages && hello.purpose != Purpose::kSnapshot &&
       hello.purpose != Purpose::kClient) {
     return refusal(
-        fmt::format("node {} wants something that node {} does not know: run the same "
-                    "program on both",
+        fmt::format("node {} requested a connection type that node {} does not support; "
+                    "run the same release on both nodes",
                     hello.node_id, self_id()));
   }
   if (const Member* known = member(hello.node_id)) return validate_member(hello, *known);
@@ -332,18 +333,19 @@ PeerVerdict PeerRegistry::validate(const Hello& hello, const Probe& probe) {
       awaits_first_membership() || (hello.claim && hello.claim->index > committed_index_);
   if (knows_better) return validate_guest(hello);
   if (removed_.contains(hello.node_id)) {
-    return refusal(fmt::format("node {} is not a member of this cluster any more", hello.node_id),
-                   "stop it, or give it an empty data directory and a new id, and add it again: "
-                   "raftkv-cli members add");
+    return refusal(fmt::format("node {} is no longer a member of this cluster", hello.node_id),
+                   "stop the node, or restart it with an empty data directory and a new ID, then "
+                   "add it with 'raftkv-cli members add'");
   }
-  return refusal(fmt::format("node {} is not a member of this cluster", hello.node_id),
-                 "check its --cluster and --node_id, or add it: raftkv-cli members add");
+  return refusal(
+      fmt::format("node {} is not a member of this cluster", hello.node_id),
+      "check its --cluster and --node_id settings, or add it with 'raftkv-cli members add'");
 }
 
 PeerVerdict PeerRegistry::validate_welcome(const Hello& welcome, uint64_t dialled) {
   if (welcome.node_id != dialled) {
     return refusal(
-        fmt::format("node {} answered, not node {}: the addresses of the members are mixed up",
+        fmt::format("reached node {} instead of node {}: the member addresses are misconfigured",
                     welcome.node_id, dialled));
   }
   RAFTKV_TRY(check_compatible(welcome));
@@ -365,9 +367,10 @@ PeerVerdict PeerRegistry::validate_member(const Hello& hello, const Member& memb
     // An uncommitted membership may have been replaced, and the node may have been added again.
     if (hello.claim->committed) {
       return refusal(
-          fmt::format("node {} was removed, and its id has been given to another node", member.id),
-          "stop it; if it is that other node, give it an empty data directory and start it with "
-          "--join");
+          fmt::format("node {} was removed, and its ID has been reassigned to another node",
+                      member.id),
+          "stop the removed node. If it is meant to be the new node, restart it with --join and an "
+          "empty data directory");
     }
   }
   const auto founder = founders_.find(member.id);
@@ -390,7 +393,8 @@ PeerVerdict PeerRegistry::validate_member(const Hello& hello, const Member& memb
 PeerVerdict PeerRegistry::validate_guest(const Hello& hello) const {
   const uint64_t id = hello.node_id;
   if (!can_be_dialled(hello)) {
-    return refusal(fmt::format("the hello of node {} names no address to answer it", id));
+    return refusal(
+        fmt::format("node {} did not announce an address at which it can be reached", id));
   }
   const auto known = options_.known.find(id);
   if (known != options_.known.end() && known->second.incarnation != hello.incarnation &&
@@ -400,8 +404,8 @@ PeerVerdict PeerRegistry::validate_guest(const Hello& hello) const {
   const auto guests = std::ranges::count_if(
       peers_, [](const auto& peer) { return peer.second.state == PeerState::kGuest; });
   if (!peers_.contains(id) && static_cast<size_t>(guests) >= kGuestsMax) {
-    return refusal(
-        fmt::format("node {} is not a member of this cluster, and too many such nodes came", id));
+    return refusal(fmt::format(
+        "node {} is not a member of this cluster, and too many non-members have connected", id));
   }
   return {};
 }

@@ -25,7 +25,7 @@ namespace raftkv::server {
 class PeerRegistry {
  public:
   struct Options {
-    std::string cluster_id;
+    std::string shard_id;
     uint64_t incarnation = 0;
     // This node and where it listens; the log may know it by another address.
     Member self;
@@ -42,7 +42,7 @@ class PeerRegistry {
     // ClusterFlags::listed: the nodes to found a cluster with, and later only hints for addresses.
     std::vector<Member> listed{};
     // Must make the cluster's identity durable before it returns. Called at most once.
-    std::function<void(const Founders& founders, const std::string& cluster_id)> on_founded{};
+    std::function<void(const Founders& founders, const std::string& shard_id)> on_founded{};
     // The result of reached() may have changed. May be empty.
     std::function<void()> on_reached{};
     // A node that joins has learned the founders, and must make them durable before this returns.
@@ -55,7 +55,7 @@ class PeerRegistry {
   explicit PeerRegistry(Options options);
 
   // Sets the identity read from the data directory. It replaces the options `incarnation`,
-  // `joining` and `members`, and also `cluster_id` if it has one.
+  // `joining` and `members`, and also `shard_id` if it has one.
   void restore(const storage::Identity& identity);
   void remember(std::map<uint64_t, KnownPeer> known) { options_.known.merge(known); }
 
@@ -71,7 +71,7 @@ class PeerRegistry {
   bool awaits(uint64_t id) const;
 
   uint64_t self_id() const { return options_.self.id; }
-  const std::string& cluster_id() const { return options_.cluster_id; }  // empty: none yet
+  const std::string& shard_id() const { return options_.shard_id; }  // empty: none yet
   Hello hello(uint64_t target_id, Purpose purpose) const;
 
   // What this node finds at the address that the log has for a member.
@@ -159,7 +159,7 @@ class PeerRegistry {
   PeerError incompatibility(const Hello& hello) const;
   PeerVerdict check_compatible(const Hello& hello);
   void found_if_complete();
-  void found(Founders founders, std::string cluster_id);
+  void found(Founders founders, std::string shard_id);
   bool is_second_process(const Hello& hello) const;
   PeerVerdict validate_process(const Hello& hello, const Probe& probe);
   bool is_claimed_by(const Hello& hello) const;

@@ -85,7 +85,7 @@ void Resolver::finish(Lookup& lookup) {
   }
   const int error = lookup.result.error();
   if (error == EAI_NONAME || error == EAI_NODATA) answers_.erase(lookup.host);
-  answered_(lookup.host, fmt::format("can't resolve {}: {}", lookup.host, gai_strerror(error)));
+  answered_(lookup.host, fmt::format("could not resolve {}: {}", lookup.host, gai_strerror(error)));
 }
 
 std::span<const sockaddr_storage> Resolver::addresses(const std::string& host) const {

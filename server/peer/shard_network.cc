@@ -40,7 +40,7 @@ class ShardNetwork::Connection final : private FrameStream::Owner {
 
  private:
   Result<> on_frame(const Frame& frame) override {
-    if (frame.type != FrameType::kShard) return fault("a frame is out of place");
+    if (frame.type != FrameType::kShard) return fault("unexpected frame type");
     network_.on_message_(frame.payload);
     return {};
   }
@@ -83,8 +83,9 @@ void ShardNetwork::dialled(const Address& address, const Dialer::Outcome& result
   to.retry_ms = uv_now(loop_) + kShardRedialMs;
   const std::string name = address.to_string();
   if (failures_.should_log(name, uv_now(loop_))) {
-    LOG(WARNING) << "can't reach " << name
-                 << ", a node of another shard: " << result.error().message() << failures_.suffix();
+    LOG(WARNING) << "could not connect to " << name
+                 << " (a node in another shard): " << result.error().message()
+                 << failures_.suffix();
   }
 }
 

@@ -17,13 +17,13 @@ void put_field(std::string& out, uint8_t tag, std::string_view value) {
 Result<TaggedFields> TaggedFields::parse(std::string_view bytes) {
   TaggedFields fields;
   while (!bytes.empty()) {
-    if (bytes.size() < kFieldHeadBytes) return std::unexpected(std::string("it is cut off"));
+    if (bytes.size() < kFieldHeadBytes) return std::unexpected(std::string("truncated field"));
     const auto tag = static_cast<uint8_t>(bytes.front());
     const auto length = load_fixed<uint16_t>(bytes.data() + 1);
     bytes.remove_prefix(kFieldHeadBytes);
-    if (bytes.size() < length) return std::unexpected(std::string("it is cut off"));
+    if (bytes.size() < length) return std::unexpected(std::string("truncated field"));
     if (!fields.fields_.empty() && tag <= fields.fields_.back().tag) {
-      return std::unexpected(std::string("its fields are out of order"));
+      return std::unexpected(std::string("fields are out of order"));
     }
     fields.fields_.push_back({tag, bytes.substr(0, length)});
     bytes.remove_prefix(length);

@@ -19,8 +19,9 @@ bool others_can_read(const std::string& file) {
 }
 
 std::string secret_is_needed() {
-  return fmt::format("a node with peers needs a cluster secret, or anybody could act as a peer: {}",
-                     kSecretAdvice);
+  return fmt::format(
+      "a node with peers requires a cluster secret, so that nobody can impersonate a peer; {}",
+      kSecretAdvice);
 }
 
 }  // namespace
@@ -76,8 +77,9 @@ Result<> Authentication::read_passwords() {
       return std::unexpected(fmt::format("{}: requirepass: {}", file, added.error().text));
     }
     if (others_can_read(file)) {
-      LOG(WARNING) << file << " has a password, and all users of this machine can read it: chmod "
-                   << "o-r " << file;
+      LOG(WARNING) << file
+                   << " contains a password but is world-readable; to fix this, run: chmod o-r "
+                   << file;
     }
   }
   auto operator_hashes = RAFTKV_TRY(read_operator_passwords(config_.data_dir));
@@ -89,30 +91,32 @@ Result<> Authentication::read_passwords() {
 Result<> Authentication::reload_passwords(bool settings_accepted) {
   const acl::NodePasswords before = passwords_;
   if (auto read = read_passwords(); !read) {
-    return std::unexpected(read.error().text + ". The previous passwords stay in force");
+    return std::unexpected(read.error().text + ". The previous passwords remain in effect");
   }
   replica_->access().set_passwords(passwords_);
   turns_.request_turn();
   if (passwords_.operator_hashes != before.operator_hashes) {
-    events_.audit(Severity::kWarning, passwords_.operator_hashes.empty()
-                                          ? "SIGHUP: the operator can't log in any more."
-                                          : "SIGHUP: the operator can log in from this machine.");
+    events_.audit(Severity::kWarning,
+                  passwords_.operator_hashes.empty()
+                      ? "SIGHUP: operator login is now disabled."
+                      : "SIGHUP: operator login is now enabled for local connections.");
   } else if (!settings_accepted && config_.requirepass_file.empty()) {
     return {};
   } else if (!passwords_.default_user_hashes.empty()) {
     const bool count = replica_->access().users().in_force().find(acl::kDefaultUser)->nopass();
     events_.report(
         count ? Severity::kNote : Severity::kWarning, "settings",
-        fmt::format("SIGHUP: the passwords in {} {}",
-                    settings_accepted ? "the files" : config_.requirepass_file,
-                    count ? "take effect now; connected clients stay connected"
-                          : "are ignored, because the user default has its own (ACL SETUSER)"));
+        fmt::format(
+            "SIGHUP: the passwords in {} {}",
+            settings_accepted ? "the configured files" : config_.requirepass_file,
+            count ? "are now in effect; existing connections stay open"
+                  : "are ignored, because the default user's passwords were set with ACL SETUSER"));
   } else if (!before.default_user_hashes.empty() && !replica_->access().password_required()) {
     events_.report(
         Severity::kWarning, "settings",
-        "SIGHUP: clients need no password from now on: requirepass is no longer in the settings");
+        "SIGHUP: requirepass was removed from the settings, so clients no longer need a password");
   } else if (config_.given.file().empty()) {
-    LOG(INFO) << "SIGHUP: there is nothing to read again";
+    LOG(INFO) << "SIGHUP: there are no files to reload";
   }
   return {};
 }
@@ -128,8 +132,8 @@ Result<> Authentication::start_users(Host& host) {
   } else if (read.file == UsersFile::kMissing) {
     events_.audit(Severity::kWarning,
                   config_.data_dir +
-                      "/users is missing. Only the operator can log in until this node has "
-                      "learned the users from the cluster.");
+                      "/users is missing. Only the 'operator' user can log in until this node has "
+                      "resynced the users from the cluster.");
   }
   replica_->access().set_passwords(passwords_);
   replica_->access().denials().set_length_max(config_.acl_log_length);
@@ -137,12 +141,12 @@ Result<> Authentication::start_users(Host& host) {
     events_.audit(severity, record.text, record.summary);
   });
   if (!config_.acl_file.empty() && replica_->access().users().remembers()) {
-    LOG(INFO) << "the cluster has users of its own, so --aclfile is used only by ACL LOAD";
+    LOG(INFO) << "users are now managed in the cluster, so --aclfile is used only by ACL LOAD";
   }
   if (!passwords_.operator_hashes.empty()) {
     events_.audit(
         Severity::kWarning,
-        "The operator can log in from this machine. When that is no longer needed, remove " +
+        "Operator login is enabled for local connections. When you no longer need it, remove " +
             config_.data_dir + "/operator_password and send SIGHUP.");
   }
   user_watch_.emplace(loop_, host, *replica_, config_.data_dir, read.file, config_.may_join());

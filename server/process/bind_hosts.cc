@@ -15,7 +15,8 @@ namespace raftkv::server {
 namespace {
 
 constexpr char kLoopbackAdvice[] =
-    "Listen on an address that they reach (--listen and --peer_listen; 0.0.0.0 is every one)";
+    "Set --listen and --peer_listen to an address that they can reach (0.0.0.0 means all "
+    "interfaces)";
 
 // Resolves `hosts` in parallel. Those that can't be resolved are left out.
 std::map<std::string, std::vector<sockaddr_storage>> look_up_all(
@@ -56,7 +57,7 @@ std::string describe(const std::string& given, const std::string& bound, uint16_
 // writes "127.0.1.1 NAME" there on a machine called NAME.
 std::string loopback_bind_advice(const std::string& given) {
   if (is_loopback_name(given)) return kLoopbackAdvice;
-  return fmt::format("{}, or correct the line for {} in /etc/hosts", kLoopbackAdvice, given);
+  return fmt::format("{}, or fix the entry for {} in /etc/hosts", kLoopbackAdvice, given);
 }
 
 }  // namespace
@@ -82,27 +83,27 @@ Result<> check_members_can_connect(const Config& config, const BindHosts& bound,
   if (!is_loopback_name(bound.peer)) return {};
   const Member* const remote = find_remote_member(config.node_id, members);
   if (remote == nullptr) return {};
-  return std::unexpected(fmt::format(
-      "this node would listen for peers on {}, a loopback address, but node {} at {} is on "
-      "another machine. Other machines can't connect. {}",
-      describe(config.peer_host, bound.peer, config.peer_port), remote->id, remote->peer_host,
-      loopback_bind_advice(config.peer_host)));
+  return std::unexpected(
+      fmt::format("the peer port would listen on the loopback address {}, but node {} at {} is on "
+                  "another machine. Other machines cannot connect to a loopback address. {}",
+                  describe(config.peer_host, bound.peer, config.peer_port), remote->id,
+                  remote->peer_host, loopback_bind_advice(config.peer_host)));
 }
 
 void log_bind_hosts(const Config& config, const BindHosts& bound, size_t members) {
   LOG(INFO) << "node " << config.node_id << " of " << members << " serves clients on "
-            << describe(config.listen_host, bound.client, config.listen_port) << ", peers on "
+            << describe(config.listen_host, bound.client, config.listen_port) << " and peers on "
             << describe(config.peer_host, bound.peer, config.peer_port);
   if (!bound.standalone.empty()) {
-    LOG(INFO) << "the standalone port listens on "
+    LOG(INFO) << "the standalone port is listening on "
               << describe(config.standalone_host, bound.standalone, config.standalone_port);
   }
   if (!bound.sentinel.empty()) {
-    LOG(INFO) << "clients of Sentinel find the master " << config.sentinel.name << " on "
+    LOG(INFO) << "the Sentinel port for master " << config.sentinel.name << " is listening on "
               << describe(config.sentinel_host, bound.sentinel, config.sentinel_port);
   }
   if (!config.unix_socket.empty()) {
-    LOG(INFO) << "clients on this machine are served on " << config.unix_socket;
+    LOG(INFO) << "listening on Unix socket " << config.unix_socket;
   }
   const std::map<std::string, std::string> by_name = {{config.listen_host, bound.client},
                                                       {config.standalone_host, bound.standalone},
@@ -110,8 +111,9 @@ void log_bind_hosts(const Config& config, const BindHosts& bound, size_t members
                                                       {config.peer_host, bound.peer}};
   for (const auto& [name, address] : by_name) {
     if (is_loopback_name(name) || !is_loopback_name(address)) continue;
-    LOG(WARNING) << name << " is the loopback address " << address
-                 << " here. Other machines can't connect. " << loopback_bind_advice(name);
+    LOG(WARNING) << name << " resolves to the loopback address " << address
+                 << " on this machine. Other machines cannot connect to a loopback address. "
+                 << loopback_bind_advice(name);
   }
 }
 

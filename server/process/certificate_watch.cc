@@ -65,14 +65,15 @@ void CertificateWatch::tick(const Member* self) {
     if (*found && **found == before) return process_.tls.reload_error.clear();
     if (*found) {
       apply(std::move(**found));
-      return events_.report(Severity::kNote, "settings",
-                            "The files for TLS have changed, and new connections use them.");
+      return events_.report(
+          Severity::kNote, "settings",
+          "The TLS files have changed and were reloaded. New connections use the new files.");
     }
     if (std::exchange(process_.tls.reload_error, found->error().text) == found->error().text)
       return;
     events_.report(
         Severity::kError, "settings",
-        fmt::format("{}. The previous files for TLS stay in force.", found->error().text));
+        fmt::format("{}. The previous TLS files remain in effect.", found->error().text));
   });
 }
 

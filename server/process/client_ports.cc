@@ -15,7 +15,7 @@ ClientPorts::ClientPorts(const Config& config, uv_loop_t* loop, PeerLoop& peer_l
 void ClientPorts::add_peer_callbacks(PeerOptions& options) {
   options.serves_clients = [this]() -> Result<> {
     if (peer_loop_.queue_full()) return std::unexpected("this node is busy");
-    if (!serves_proxied_) return std::unexpected("this node does not lead");
+    if (!serves_proxied_) return std::unexpected("this node is not the leader");
     return {};
   };
   options.on_proxy = [this](OpenSocket socket, PeerProcess from) {
@@ -63,7 +63,7 @@ Result<> ClientPorts::bind_sentinel_port(Host& host, const std::string& listen_h
   sentinel_.emplace(host, config_.sentinel, Sentinel::Peers{send, connected});
   const ListenRequest request{.host = listen_host,
                               .port = config_.sentinel_port,
-                              .purpose = "clients of Sentinel",
+                              .purpose = "Sentinel clients",
                               .flag = "--sentinel_listen",
                               .backlog = kClientBacklog};
   return listener_->listen_on_second_port(

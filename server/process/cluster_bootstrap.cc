@@ -58,7 +58,7 @@ Result<> ClusterBootstrap::import_dump() {
   const ImportRdbOptions options{.file = file,
                                  .data_dir = config_.data_dir,
                                  .node_id = config_.node_id,
-                                 .flags = {config_.members, config_.cluster_id},
+                                 .flags = {config_.members, config_.shard_id},
                                  .databases = config_.replica.databases,
                                  .cluster_version = config_.replica.cluster_version_max,
                                  .shard = config_.replica.shard};
@@ -69,11 +69,11 @@ Result<> ClusterBootstrap::import_dump() {
   if (report.ignored && config_.named() && !report.has_cluster) {
     check_dump_for_founding(options);
   } else if (report.ignored) {
-    events_.report(
-        Severity::kWarning, "data",
-        fmt::format("--import_rdb={} is ignored, because this node belongs to a cluster already. "
-                    "Remove the setting. A restore needs empty data directories on all nodes",
-                    file));
+    events_.report(Severity::kWarning, "data",
+                   fmt::format("--import_rdb={} is ignored, because this node already belongs to a "
+                               "cluster. Remove the setting. To restore from this file, all nodes "
+                               "must start with empty data directories",
+                               file));
   }
   return {};
 }
@@ -85,7 +85,7 @@ void ClusterBootstrap::check_dump_for_founding(const ImportRdbOptions& options) 
   if (may_come || why_bootstrap_is_denied(config_.bootstrap, wall_clock_us() / 1'000'000).empty()) {
     import_digest_ = check_dump(options);
   } else {
-    import_digest_ = std::unexpected("--bootstrap did not allow that when this node started");
+    import_digest_ = std::unexpected("--bootstrap was not in effect when this node started");
   }
 }
 
@@ -95,7 +95,7 @@ void ClusterBootstrap::restart_for_import() {
   const std::lock_guard lock(peer_loop_.lock());
   if (!directory_.identity().import_pending || process_.stopping) return;
   if (monotonic_clock_us() < founded_us_ + kDelayBeforeImportRestartUs) return;
-  restart_as_planned("all founders have the same file");
+  restart_as_planned("all initial members have the same --import_rdb file");
 }
 
 void ClusterBootstrap::add_peer_callbacks(PeerOptions& options) {
@@ -109,10 +109,11 @@ void ClusterBootstrap::store_founding(const Founders& founders, const std::strin
       founder_identity(directory_.identity(), {config_.members, id}, founders));
   founded_us_ = monotonic_clock_us();
   peer_loop_.post([this, id] {
-    directory_.set_cluster_id(id);
-    replica_->set_cluster_id(id);
+    directory_.set_shard_id(id);
+    replica_->set_shard_id(id);
     process_.awaited_founders.clear();
-    events_.report(Severity::kNote, "members", fmt::format("Cluster {} is founded.", id));
+    events_.report(Severity::kNote, "members",
+                   fmt::format("The cluster has been bootstrapped with shard ID {}.", id));
   });
 }
 
@@ -126,18 +127,20 @@ void ClusterBootstrap::store_joining(const Founders& founders) {
     return directory_.store_identity(joined_identity(own, founders));
   }
   directory_.store_identity({.node_id = own.node_id, .incarnation = own.incarnation});
-  exit_because("this node is a founder of its cluster: start it with --cluster instead of --join",
-               EX_CONFIG);
+  exit_because(
+      "this node is an initial member of its cluster; start it with --cluster instead of --join",
+      EX_CONFIG);
 }
 
 void ClusterBootstrap::exit_as_second_cluster(uint64_t claimed_by) const {
   exit_because(
-      fmt::format("this node has founded cluster {0} alone, but node {1} knows it as a member of "
-                  "another cluster with that id. It exits; what was written here is not in that "
-                  "cluster. If its data directory was lost: start it with an empty one, a new id "
-                  "and --join, and run raftkv-cli members replace --id {2}. If that cluster is "
-                  "obsolete, stop its nodes",
-                  directory_.identity().cluster_id, claimed_by, config_.node_id),
+      fmt::format(
+          "this node bootstrapped a single-node cluster with shard ID {0}, but node {1} lists it "
+          "as a member of another cluster with the same shard ID. This node is exiting. Writes "
+          "made on this node were not replicated to the other cluster. If this node lost its data "
+          "directory, start it with --join, a new node ID and an empty directory, then run "
+          "'raftkv-cli members replace --id {2}'. If the other cluster is obsolete, stop its nodes",
+          directory_.identity().shard_id, claimed_by, config_.node_id),
       EX_CONFIG);
 }
 
@@ -148,17 +151,17 @@ void ClusterBootstrap::watch_links() {
     if (link.awaited) awaited.push_back(link.id);
     if (link.last_error.code != PeerError::Code::kDuplicate) continue;
     exit_because(
-        fmt::format(
-            "node {} has found that another process runs as node {}, and one of the two has "
-            "a copy of the other's data directory. This one exits, but it may be the "
-            "original. If it is the copy and has never served, delete it. Otherwise stop "
-            "both, and run raftkv-cli members replace --id {}",
-            link.id, config_.node_id, config_.node_id),
+        fmt::format("node {} detected a second process running as node {}; one of the two "
+                    "processes was started from a copy of the other's data directory. This process "
+                    "is exiting, although it may be the original. If this process uses the copy "
+                    "and has never served clients, delete the copied directory. Otherwise, stop "
+                    "both processes and run: raftkv-cli members replace --id {}",
+                    link.id, config_.node_id, config_.node_id),
         EX_CONFIG);
   }
   process_.awaited_founders = awaited_founders_text(links);
   if (std::exchange(awaited_founders_, awaited) == awaited || awaited.empty()) return;
-  LOG(INFO) << "a new cluster needs all nodes in --cluster: this node waits for "
+  LOG(INFO) << "all nodes in --cluster must be running to bootstrap the cluster; waiting for "
             << process_.awaited_founders;
 }
 
@@ -167,11 +170,11 @@ void ClusterBootstrap::watch_links() {
 std::string ClusterBootstrap::why_rejected_by_members() const {
   if (!process_.enrollment.what.empty()) return process_.enrollment.what;
   if (!process_.awaited_founders.empty()) {
-    return "the cluster is not founded yet: this node waits for " + process_.awaited_founders;
+    return "the cluster has not been bootstrapped yet; waiting for " + process_.awaited_founders;
   }
   for (const PeerLinkStatus& link : peers_.link_status()) {
-    if (link.last_error.is_refusal())
-      return fmt::format("node {} says why: {}", link.id, link.last_error.message());
+    if (!link.last_error.is_refusal()) continue;
+    return fmt::format("the connection to node {} failed: {}", link.id, link.last_error.message());
   }
   return "";
 }

@@ -33,7 +33,7 @@ Result<> DataDirectory::open() {
   auto directory =
       RAFTKV_TRY(storage::open_data_directory(config_.data_dir, new_identity(config_.node_id)));
   directory_ = std::move(directory);
-  auto identity = identity_at_start(directory_.identity, {config_.members, config_.cluster_id});
+  auto identity = identity_at_start(directory_.identity, {config_.members, config_.shard_id});
   if (!identity) {
     return std::unexpected(
         fmt::format("the data directory {} {}", config_.data_dir, identity.error().text));
@@ -47,9 +47,8 @@ Result<> DataDirectory::open() {
   }
   config_.replica.raft.bootstrap =
       bootstrap_membership(first_members(directory_.identity, config_.members));
-  config_.replica.snapshots.cluster_id = cluster_id_ = directory_.identity.cluster_id;
-  if (std::string id;
-      std::ifstream(config_.data_dir + kRolledBackFile) >> id && id == cluster_id_) {
+  config_.replica.snapshots.shard_id = shard_id_ = directory_.identity.shard_id;
+  if (std::string id; std::ifstream(config_.data_dir + kRolledBackFile) >> id && id == shard_id_) {
     exit_as_rolled_back();
   }
   return {};
@@ -57,17 +56,17 @@ Result<> DataDirectory::open() {
 
 void DataDirectory::mark_as_rolled_back() const {
   const auto written =
-      storage::replace_file(config_.data_dir + kRolledBackFile, cluster_id_ + "\n", 0600);
+      storage::replace_file(config_.data_dir + kRolledBackFile, shard_id_ + "\n", 0600);
   if (!written) LOG(ERROR) << written.error();
 }
 
 void DataDirectory::exit_as_rolled_back() const {
   exit_because(
-      fmt::format("the data directory {0} lacks writes that node {1} has acknowledged: it is an "
-                  "old copy, such as a restored snapshot of a volume, or its disk has lost synced "
-                  "data. The node exits, and its data are unchanged. Start it with its newest "
-                  "directory if that still exists. Otherwise let it in as a new member with an "
-                  "empty one: raftkv-cli members replace --id {1}",
+      fmt::format("the data directory {0} is missing writes that node {1} acknowledged: either it "
+                  "is an outdated copy, such as a restored volume snapshot, or the disk lost "
+                  "synced data. Exiting without changing any data. Start the node with its most "
+                  "recent data directory if that still exists. Otherwise, add the node back as a "
+                  "new member with an empty directory: raftkv-cli members replace --id {1}",
                   config_.data_dir, config_.node_id),
       EX_CONFIG);
 }
@@ -77,17 +76,17 @@ Result<> DataDirectory::check_members_are_stored(const raft::RecoveredState& rec
   const bool stored = !first_members(directory_.identity, {}).empty() ||
                       recovered.snapshot.index != 0 || !recovered.memberships.empty();
   if (stored || recovered.last_index == 0 || config_.may_join()) return {};
-  return std::unexpected(fmt::format(
-      "the data directory {} has a log, but no members. If this node was being added, start it "
-      "with --join again",
-      config_.data_dir));
+  return std::unexpected(
+      fmt::format("the data directory {} contains a log but no membership information. If this "
+                  "node was being added, restart it with --join",
+                  config_.data_dir));
 }
 
 // Blocks the loop for a sync, which delays nobody: this node serves nothing yet.
 void DataDirectory::store_identity(storage::Identity identity) {
   directory_.identity = std::move(identity);
   if (auto stored = storage::rewrite_identity(config_.data_dir, directory_.identity); !stored) {
-    exit_because(stored.error().text + ". Then start this node again", EX_IOERR);
+    exit_because(stored.error().text + ". Restart this node once the problem is fixed", EX_IOERR);
   }
 }
 

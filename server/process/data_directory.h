@@ -28,8 +28,8 @@ class DataDirectory {
   void mark_as_rolled_back() const;
   [[noreturn]] void exit_as_rolled_back() const;
   // The main thread's copy of the id in identity(), which needs no lock.
-  const std::string& cluster_id() const { return cluster_id_; }
-  void set_cluster_id(std::string id) { cluster_id_ = std::move(id); }
+  const std::string& shard_id() const { return shard_id_; }
+  void set_shard_id(std::string id) { shard_id_ = std::move(id); }
 
   // --- under the consensus lock, once the loops run ------------------------------------------
 
@@ -40,7 +40,7 @@ class DataDirectory {
  private:
   Config& config_;
   storage::OpenedDirectory directory_;
-  std::string cluster_id_;
+  std::string shard_id_;
 };
 
 }  // namespace raftkv::server

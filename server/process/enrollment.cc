@@ -39,11 +39,10 @@ void Enrollment::add_peer_callbacks(PeerOptions& options) {
 Result<> Enrollment::finish_setting_aside() {
   const auto folder = RAFTKV_TRY(storage::finish_setting_aside(config_.data_dir));
   if (folder.empty()) return {};
-  events_.report(
-      Severity::kWarning, "members",
-      fmt::format("This node joins as a new one. Its old data are in {}: delete that folder when "
-                  "you no longer need it.",
-                  folder));
+  events_.report(Severity::kWarning, "members",
+                 fmt::format("This node is joining as a new member. Its old data was moved to {}; "
+                             "delete that directory when you no longer need it.",
+                             folder));
   return {};
 }
 
@@ -59,17 +58,18 @@ void Enrollment::start(Result<std::string> import_digest) {
                   directory_.identity());
   if (!directory_.identity().has_cluster()) {
     process_.enrollment = {
-        .what = config_.node_name + " has an empty data directory, and is asking its peers",
-        .advice = "Wait for a moment."};
+        .what = config_.node_name + " has an empty data directory and is contacting its peers",
+        .advice = "Wait a moment."};
     return;
   }
   delete_bootstrap_file(config_.bootstrap);
   if (!config_.bootstrap.starts_with('/') || ::access(config_.bootstrap.c_str(), F_OK) != 0) return;
   events_.report(
       Severity::kWarning, "members",
-      fmt::format("This node can't delete {}. Delete it on all nodes, or they found an empty "
-                  "cluster if their volumes are ever missing.",
-                  config_.bootstrap));
+      fmt::format(
+          "Could not delete {}. Delete this file manually on all nodes. Otherwise, if the nodes "
+          "ever start without their data volumes, they will bootstrap a new, empty cluster.",
+          config_.bootstrap));
 }
 
 void Enrollment::ask_peers() {
@@ -132,7 +132,7 @@ void Enrollment::leave_if_rolled_back() {
   if (!peers_.raft_status().rolled_back) return;
   if (config_.named()) {
     set_aside_and_restart(
-        "the data directory is an old copy: it lacks writes that this node has acknowledged");
+        "the data directory is an outdated copy: it is missing writes that this node acknowledged");
   }
   if (ticks_rolled_back_++ == 0) directory_.mark_as_rolled_back();
   if (ticks_rolled_back_ > kTicksBeforeExit) directory_.exit_as_rolled_back();
@@ -146,7 +146,7 @@ JoinHandler Enrollment::handler() {
   return {.description = joiner_ ? joiner_->description()
                                  : NodeDescription{.member = config_.announced,
                                                    .incarnation = identity.incarnation,
-                                                   .cluster_id = identity.cluster_id},
+                                                   .shard_id = identity.shard_id},
           .founders = identity.founders,
           .status = node.status(),
           .membership = node.membership().membership,
@@ -157,7 +157,7 @@ JoinHandler Enrollment::handler() {
 Result<std::string> Enrollment::answer_join_request(std::string_view join_request) {
   const auto asker = decode_join_request(join_request);
   if (!asker) return std::unexpected(asker.error());
-  if (joiner_) joiner_->on_cluster_seen(asker->cluster_id);
+  if (joiner_) joiner_->on_cluster_seen(asker->shard_id);
   const JoinHandler::Response result = handler().handle(*asker);
   if (!result.changes.empty() && !peer_loop_.queue_full()) {
     peer_loop_.post([this, asker = *asker] { admit(asker); });
@@ -167,7 +167,7 @@ Result<std::string> Enrollment::answer_join_request(std::string_view join_reques
 
 PeerError Enrollment::refusal_without_id(const Hello& hello) {
   if (!joiner_ || directory_.identity().has_cluster()) return {};
-  if (!hello.founding()) joiner_->on_cluster_seen(printable(hello.cluster_id));
+  if (!hello.founding()) joiner_->on_cluster_seen(printable(hello.shard_id));
   return empty_directory_refusal(hello.target_id);
 }
 
@@ -182,7 +182,7 @@ void Enrollment::admit(const NodeDescription& asker) {
   }();
   if (result.changes.empty() || !replica_->leadership().change_all_members(result.changes)) return;
   events_.report(Severity::kNote, "members",
-                 fmt::format("{} at {} has an empty data directory: {}.", asker.name,
+                 fmt::format("{} at {} has an empty data directory, so {}.", asker.name,
                              peer_endpoint(asker.member).to_string(), result.answer.text));
 }
 

@@ -57,8 +57,8 @@ void GracefulShutdown::begin_saving() {
   }
   auto save = SaveWait::begin(*replica_);
   if (!save) return;
-  LOG(INFO) << "taking a snapshot, so that the next start need not replay a long log; a second "
-               "signal skips it";
+  LOG(INFO) << "taking a snapshot to avoid a long log replay at the next startup; send the signal "
+               "again to skip the snapshot";
   save_.emplace(*std::move(save));
   save_deadline_us_ = monotonic_clock_us() + kSaveTimeoutUs;
   dataset.lift_snapshot_limit();

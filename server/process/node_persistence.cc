@@ -121,16 +121,19 @@ void NodePersistence::report_disk_state() {
   process_.files_lost = storage_.files_lost();
   if (process_.files_lost) {
     if (!storage_.log().files_lost() || std::exchange(log_loss_reported_, true)) return;
-    events_.report(Severity::kError, "disk",
-                   fmt::format("Files in {} were deleted, or its volume is gone. This node stores "
-                               "no more writes. Do not restart it: run raftkv-cli doctor.",
-                               config_.data_dir));
+    events_.report(
+        Severity::kError, "disk",
+        fmt::format(
+            "Files in {} were deleted, or the volume is no longer available. This node can no "
+            "longer persist writes. Do not restart the node; run 'raftkv-cli doctor' for advice.",
+            config_.data_dir));
   } else if (std::exchange(disk_full_reported_, full) != full) {
-    events_.report(full ? Severity::kError : Severity::kGood, "disk",
-                   full ? fmt::format("the disk of {} is full or nearly so: writes are refused "
-                                      "until there is room again",
-                                      config_.data_dir)
-                        : fmt::format("there is room on the disk of {} again", config_.data_dir));
+    events_.report(
+        full ? Severity::kError : Severity::kGood, "disk",
+        full ? fmt::format("the disk containing {} is full or nearly full; writes are refused "
+                           "until space is freed",
+                           config_.data_dir)
+             : fmt::format("the disk containing {} has free space again", config_.data_dir));
   }
 }
 
@@ -174,10 +177,11 @@ void NodePersistence::on_disk_sample(const DiskSample& sample) {
   if (sample.snapshot_is_missing && sample.snapshot.index == snapshots.status().index) {
     snapshots.on_newest_file_missing();
     const bool waits = !sample.can_restart && !storage_.log().files_lost();
-    events_.report(Severity::kWarning, "disk",
-                   fmt::format("The newest snapshot, {}, was deleted.{}",
-                               storage::snapshot_name(sample.snapshot),
-                               waits ? " Writes are refused until it is replaced." : ""));
+    events_.report(
+        Severity::kWarning, "disk",
+        fmt::format("The newest snapshot, {}, was deleted.{}",
+                    storage::snapshot_name(sample.snapshot),
+                    waits ? " Writes are refused until a new snapshot has been taken." : ""));
   }
   if (!sample.free_bytes) return;
   process_.disk_free_bytes = *sample.free_bytes;

@@ -50,7 +50,7 @@ class NodePersistence final : public Persistence {
   void request_digest() override { replica_->digests().request(); }
   BackupsStatus backups() const override {
     return replica_->state().backups().status(replica_->consensus().log_now_us(),
-                                              replica_->dataset().snapshots().cluster_id());
+                                              replica_->dataset().snapshots().shard_id());
   }
 
  private:

@@ -59,7 +59,7 @@ Result<> NodeStorage::open_log(raft::RecoveredState& recovered) {
   const auto opened = RAFTKV_TRY(snapshots_.open(config_.data_dir, *store_, node, recovered));
   if (!opened.empty()) events_.report(Severity::kError, "disk", opened);
   LOG(INFO) << "data directory " << config_.data_dir << ": term " << recovered.hard_state.term
-            << ", last index " << recovered.last_index << ", committed at least "
+            << ", last index " << recovered.last_index << ", commit index at least "
             << recovered.hard_state.commit;
   return {};
 }
@@ -100,9 +100,9 @@ void NodeStorage::start_writer() {
         if (!complete_writes_in_writer()) uv_async_send(&durable_async_);
       },
       [](const std::string& error) {
-        exit_because("the log could not be written: " + error +
-                         "; this node exits, because what was written before may be lost as "
-                         "well. Check the disk, then start it again",
+        exit_because("could not write the log: " + error +
+                         "; exiting, because earlier writes may also have been lost. Check the "
+                         "disk, then restart the node",
                      EX_IOERR);  // packaging/raftkv.service does not restart it then
       });
 }
@@ -154,22 +154,22 @@ void NodeStorage::record_difference(const DigestDifference& difference) {
       !difference.why.empty()
           ? difference.why
           : fmt::format(
-                "at index {} the digest of this node's dataset was {}, that of the majority {}",
+                "at index {}, this node's dataset digest was {}, but the majority of nodes had {}",
                 difference.index, digest_text(difference.own), digest_text(difference.majority));
   events_.report(
       Severity::kError, "data",
-      fmt::format("THE DATA OF THIS NODE DIFFER FROM THE OTHERS': {}. What was read here since may "
-                  "have been wrong. This node serves nothing any more{}, discards its dataset, its "
-                  "log and its snapshots, starts again, and gets all of it from the leader; until "
-                  "then it can't lead. Look for the cause: memory, disk, or a defect of this "
-                  "program",
-                  differences_.last,
-                  replica_->consensus().is_leader() ? ", transfers leadership" : ""));
+      fmt::format(
+          "THIS NODE'S DATA HAS DIVERGED FROM THE OTHER NODES: {}. Reads from this node since then "
+          "may have returned wrong results. The node will now stop serving clients{}. It will then "
+          "discard its dataset, log and snapshots, restart, and resync from the leader. It cannot "
+          "become the leader until the resync is complete. Investigate the cause: faulty memory, a "
+          "faulty disk, or a bug in RaftKV",
+          differences_.last, replica_->consensus().is_leader() ? " and transfer leadership" : ""));
   if (auto written = write_differences(config_.data_dir, differences_); !written) {
     exit_because(written.error().text +
-                     ". This node exits: without that file its next start would serve the same "
-                     "data. Remove it from the cluster (raftkv-cli members replace) and add it "
-                     "with an empty directory",
+                     ". Exiting: without that file, this node would serve the same diverged data "
+                     "after a restart. Use 'raftkv-cli members replace' to add the node back with "
+                     "an empty data directory",
                  1);
   }
 }

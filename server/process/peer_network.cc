@@ -22,8 +22,12 @@ PeerNetwork::PeerNetwork(const Config& config, uv_loop_t* loop, PeerLoop& peer_l
 Result<> PeerNetwork::start(const std::string& listen_host, PeerOptions options) {
   options.lock = &peer_loop_.lock();
   options.tls = config_.peer_tls;
-  options.cluster_id = config_.cluster_id;
+  options.shard_id = config_.shard_id;
   options.cluster_name = config_.cluster_name;
+  // All shards have the same name. The suffix keeps a node from joining another shard.
+  if (!options.cluster_name.empty() && config_.replica.shard > 1) {
+    options.cluster_name += "/" + std::to_string(config_.replica.shard);
+  }
   options.self_id = config_.node_id;
   options.self = config_.announced;
   options.listen_host = listen_host;

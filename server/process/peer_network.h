@@ -51,7 +51,7 @@ class PeerNetwork final : public ReplicaClusterState {
   // Updates members().
   void refresh_member_addresses();
 
-  const std::string& cluster_id() const override { return directory_.cluster_id(); }
+  const std::string& shard_id() const override { return directory_.shard_id(); }
   const std::vector<Member>& members() const override { return reached_members_; }
   std::optional<PeerTraffic> peer_traffic() const override;
   std::vector<LinkInfo> links() const override;

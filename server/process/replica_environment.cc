@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/plural.h"
 #include "server/command/cluster/member_context.h"
 #include "server/command/core/local_text.h"
 #include "server/command/info/info.h"
@@ -30,7 +31,7 @@ std::string member_list_text(const std::vector<Member>& members) {
     text += fmt::format("{}{} {} {}", text.empty() ? "" : ", ", member.id,
                         member_role_text(member.role), client_endpoint(member).to_string());
   }
-  return text.empty() ? "nobody" : text;
+  return text.empty() ? "none" : text;
 }
 
 }  // namespace
@@ -77,19 +78,21 @@ void ReplicaEnvironment::digests_undecided(raft::Index index) {
   const DigestStatus& own = replica_->digests().status();
   events_.report(
       Severity::kError, "data",
-      fmt::format("THE DATA OF THE NODES DIFFER: at index {} no majority has the same. This node's "
-                  "digest is {}. Nobody can tell whose data are right, so all nodes go on: compare "
-                  "raft_digest_last_value in the INFO of all nodes, and replace those whose data "
-                  "you do not trust",
-                  index, own.last_index == index ? digest_text(own.last_value) : "not known"));
+      fmt::format(
+          "THE NODES' DATA HAS DIVERGED: at index {}, no majority of the nodes has the same "
+          "dataset digest. This node's digest is {}. There is no way to tell which data is "
+          "correct, so all nodes keep running. Compare the INFO field raft_digest_last_value "
+          "across all nodes, and replace the nodes whose data you do not trust",
+          index, own.last_index == index ? digest_text(own.last_value) : "unknown"));
 }
 
 void ReplicaEnvironment::cluster_is_newer(uint32_t version) {
-  exit_because(fmt::format("the cluster has version {}, but this node supports only up to {}, so "
-                           "it exits. Its data are unharmed: start it with the release that the "
-                           "other nodes run",
-                           version, config_.replica.cluster_version_max),
-               EX_CONFIG);  // packaging/raftkv.service does not restart it then
+  exit_because(
+      fmt::format(
+          "the cluster version is {}, but this node supports only versions up to {}. Exiting; the "
+          "data is intact. Start this node with the release that the other nodes are running",
+          version, config_.replica.cluster_version_max),
+      EX_CONFIG);  // packaging/raftkv.service does not restart it then
 }
 
 void ReplicaEnvironment::flush_applied(const Flush& flush) {
@@ -111,17 +114,16 @@ void ReplicaEnvironment::log_external_replica(bool warning, const std::string& w
 }
 
 void ReplicaEnvironment::messages_lost(const std::string& from, size_t subscribers) {
-  events_.report(
-      Severity::kWarning, "members",
-      fmt::format("messages that were published on {} did not arrive, so this node has "
-                  "disconnected its subscribers ({}); check that node and the network to it",
-                  from, subscribers));
+  events_.report(Severity::kWarning, "members",
+                 fmt::format("messages published on {} were lost, so this node disconnected {}; "
+                             "check that node and the network connection to it",
+                             from, plural(subscribers, "subscriber")));
 }
 
 void ReplicaEnvironment::command_timed_out(const ClientState& client) {
   events_.report(Severity::kWarning, "data",
-                 fmt::format("A command of the client {} was stopped after --main_thread_busy_ms, "
-                             "and has changed nothing.",
+                 fmt::format("A command from client {} exceeded --main_thread_busy_ms, and was "
+                             "aborted and rolled back.",
                              acl::Audit::client_label(client)));
 }
 
@@ -135,8 +137,8 @@ void ReplicaEnvironment::log_script_message(int level, std::string_view text) {
   const uint64_t second = replica_->monotonic_us() / 1'000'000;
   if (std::exchange(script_lines_second_, second) != second) script_lines_ = 0;
   if (++script_lines_ > kLinesPerSecondMax) {
-    LOG_EVERY_T(WARNING, 10) << "scripts log more than " << kLinesPerSecondMax
-                             << " lines a second; the others are dropped";
+    LOG_EVERY_T(WARNING, 10) << "scripts are logging more than " << kLinesPerSecondMax
+                             << " lines per second; dropping the excess";
     return;
   }
   text = text.substr(0, kBytesMax);
@@ -164,7 +166,7 @@ void ReplicaEnvironment::membership_changed(const MembershipStatus& membership,
                                                membership.self == MembershipState::kRemoved)) {
     enrollment_.withdraw();
   }
-  LOG(INFO) << fmt::format("Members since log entry {} ({}): {}", membership.index,
+  LOG(INFO) << fmt::format("Members as of log entry {} ({}): {}", membership.index,
                            membership_phase_text(membership), member_list_text(members));
   watch_.on_membership(membership, members, monotonic_clock_us());
   if (membership.self != own_state_) report_own_state(membership.self);
@@ -175,33 +177,34 @@ void ReplicaEnvironment::report_own_state(MembershipState now) {
   switch (now) {
     case MembershipState::kWaiting:
       if (config_.named()) break;
-      LOG(INFO) << "this node waits to be added to cluster " << peers_.cluster_id()
-                << ": raftkv-cli members add --id " << config_.node_id << " --client "
-                << config_.listen_host << ":" << config_.listen_port << " --peer "
-                << config_.peer_host << ":" << config_.peer_port << " --nodes <the cluster's>";
+      LOG(INFO) << "this node is waiting to be added to the cluster with shard ID "
+                << peers_.shard_id() << "; to add it, run: raftkv-cli members add --id "
+                << config_.node_id << " --client " << config_.listen_host << ":"
+                << config_.listen_port << " --peer " << config_.peer_host << ":"
+                << config_.peer_port << " --nodes <existing members>";
       break;
     case MembershipState::kRemoved:
       events_.report(
           Severity::kWarning, "members",
           fmt::format(
-              "node {} is not a member of the cluster any more: it answers CLUSTERDOWN and "
-              "takes part in nothing. {}",
+              "node {} is no longer a member of the cluster, and now rejects commands with "
+              "CLUSTERDOWN. {}",
               config_.node_id,
               config_.named()
-                  ? "At its next start it joins as a new node"
+                  ? "It will join as a new node when it is restarted"
                   : fmt::format(
-                        "Stop it, and delete its data directory {}. A new node needs a new id",
+                        "Stop it and delete its data directory {}. A new node must use a new ID",
                         config_.data_dir)));
       break;
     case MembershipState::kLearner:
       events_.report(Severity::kNote, "members",
-                     "this node is a learner now: it gets the log, and does not vote yet");
+                     "this node is now a learner: it replicates the log but does not vote yet");
       break;
     case MembershipState::kLeaving:
       events_.report(Severity::kNote, "members", "this node is being removed from the cluster");
       break;
     case MembershipState::kVoter:
-      events_.report(Severity::kNote, "members", "this node is a voter now");
+      events_.report(Severity::kNote, "members", "this node is now a voter");
       break;
   }
 }
@@ -217,8 +220,8 @@ void ReplicaEnvironment::compare_with_flags() {
   if (!config_.members.empty() && !same) {
     events_.report(
         Severity::kWarning, "members",
-        fmt::format("The flags name {}, but the stored members are {}. The stored members take "
-                    "precedence; only raftkv-cli members changes them",
+        fmt::format("The configured members ({}) differ from the membership stored on disk ({}). "
+                    "The stored membership takes precedence; use 'raftkv-cli members' to change it",
                     member_list_text(config_.members), member_list_text(stored)));
   }
   const Member* known = replica_->members().find(config_.node_id);
@@ -227,18 +230,17 @@ void ReplicaEnvironment::compare_with_flags() {
       config_.named() ? std::vector{config_.announced} : config_.members;
   const auto flagged = std::ranges::find(listed, config_.node_id, &Member::id);
   if (flagged != listed.end() && !same_addresses(*flagged, *known)) {
-    events_.report(
-        Severity::kWarning, "members",
-        fmt::format("The stored address of this node is {} (peers {}), not the one in its flags. "
-                    "If it has moved: {}",
-                    client_endpoint(*known).to_string(), peer_endpoint(*known).to_string(),
-                    address_update_advice(*flagged)));
+    events_.report(Severity::kWarning, "members",
+                   fmt::format("This node's stored address is {} (peer address {}), which differs "
+                               "from its configured address. If the node has moved, run: {}",
+                               client_endpoint(*known).to_string(),
+                               peer_endpoint(*known).to_string(), address_update_advice(*flagged)));
   } else if (known->client_port != config_.listen_port || known->peer_port != config_.peer_port) {
-    LOG(WARNING) << "this node listens on ports " << config_.listen_port << " and "
-                 << config_.peer_port << ", but the others know it as "
-                 << client_endpoint(*known).to_string() << " (peers "
+    LOG(WARNING) << "this node is listening on ports " << config_.listen_port << " and "
+                 << config_.peer_port << ", but its stored address is "
+                 << client_endpoint(*known).to_string() << " (peer address "
                  << peer_endpoint(*known).to_string()
-                 << "). Unless something forwards one to the other: raftkv-cli members update --id "
+                 << "). Unless these ports are forwarded, run: raftkv-cli members update --id "
                  << config_.node_id << " --client HOST:PORT --peer HOST:PORT";
   }
 }

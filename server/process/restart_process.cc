@@ -52,17 +52,17 @@ void exit_because(const std::string& why, int code) {
 }
 
 void restart_as_planned(const std::string& why) {
-  LOG(INFO) << why << ": this node restarts";
+  LOG(INFO) << why << "; restarting";
   google::FlushLogFiles(google::GLOG_INFO);
   restart_process("");
-  exit_because("this process can't start itself again: start it by hand", 1);
+  exit_because("could not restart the process; start it manually", 1);
 }
 
 void restart_after_error(const std::string& why) {
   LOG(ERROR) << "restarting: " << why;
   google::FlushLogFiles(google::GLOG_INFO);
   restart_process(why);
-  LOG(FATAL) << "this process can't start itself again: start it by hand";
+  LOG(FATAL) << "could not restart the process; start it manually";
 }
 
 std::string restart_reason() {

@@ -76,10 +76,10 @@ Result<> apply_change_to_config(Config& config, const SettingChange& change) {
 Result<> reject_password_change(std::string_view text, bool required) {
   if (text.empty() && !required) return {};
   return std::unexpected(
-      text.empty()
-          ? "passwords come from the files of --requirepass_file and --config: change them on each "
-            "node, and send the node SIGHUP"
-          : "all nodes have the password in common: set it in a call of its own");
+      text.empty() ? "passwords are read from the --requirepass_file and --config files; edit "
+                     "these files on each node, then send SIGHUP"
+                   : "the password is shared by all nodes, so it must be set in a separate CONFIG "
+                     "SET command");
 }
 
 }  // namespace
@@ -166,9 +166,8 @@ std::expected<void, SettingError> RuntimeSettings::change(std::span<const Settin
     if (value == current_value(spec, before)) continue;
     any_changed = true;
     // Reports the parsed value, because the text that the client sent may have any length.
-    events_.report(
-        Severity::kNote, "settings",
-        fmt::format("{} is {} from now on", spec.config_name(), setting_text(spec, value)));
+    events_.report(Severity::kNote, "settings",
+                   fmt::format("{} was set to {}", spec.config_name(), setting_text(spec, value)));
   }
   if (any_changed) apply_settings();
   return {};
@@ -225,24 +224,27 @@ Result<> RuntimeSettings::reload() {
     set_setting(spec, current_value(spec, *wanted), merged);
   }
   if (const auto conflict = find_conflict(merged)) {
-    return refuse(given->with_location(*conflict) + ". One of these values comes from CONFIG SET");
+    return refuse(given->with_location(*conflict) +
+                  ". One of these values was set with CONFIG SET");
   }
   if (merged.tls != config_.tls) {
     if (const auto used = certificates_.use(merged.tls); !used) return refuse(used.error().text);
   }
-  if (changed.empty()) LOG(INFO) << "SIGHUP: no setting has changed in " << given->file();
+  if (changed.empty()) LOG(INFO) << "SIGHUP: no settings have changed in " << given->file();
   for (const std::string& name : changed) {
     const bool at_once = find_setting(name)->change == SettingSpec::Change::kAtOnce;
     LOG(INFO) << "SIGHUP: " << name << " has changed in " << given->file()
-              << (at_once ? " and takes effect now" : ", which takes effect at the next start");
+              << (at_once ? "; the new value is now in effect"
+                          : "; the new value takes effect after a restart");
   }
   for (const SettingSpec& spec : setting_table()) {
     if (spec.change != SettingSpec::Change::kAtOnce || spec.kind == SettingSpec::Kind::kSecret)
       continue;
     const SettingValue value = current_value(spec, merged);
     if (value == current_value(spec, *wanted)) continue;
-    LOG(WARNING) << "SIGHUP: " << spec.name << " stays " << setting_text(spec, value)
-                 << " until the next start, which is not what the file says";
+    LOG(WARNING)
+        << "SIGHUP: " << spec.name << " remains " << setting_text(spec, value)
+        << " until the next restart, although the settings file specifies a different value";
   }
   merged.given = std::move(*given);
   exchange_config(std::move(merged));
@@ -270,7 +272,8 @@ Result<> RuntimeSettings::rewrite() {
   // lines that were edited by hand meanwhile.
   if (const auto next = make_config(given->with_lines(changed)); !next) {
     return std::unexpected(
-        "Rewriting config file: the node would not start with this file and its command line: " +
+        "Rewriting config file: the node would not start with the rewritten file and its current "
+        "flags: " +
         next.error().text);
   }
   if (auto written = rewrite_settings_file(file, changed); !written) {

@@ -113,7 +113,7 @@ void Server::start_timer_and_signals() {
       &tick_timer_, [](uv_timer_t* t) { static_cast<Server*>(t->data)->tick(); }, kTickIntervalMs,
       kTickIntervalMs);
   const auto on_signal = [](uv_signal_t* signal, int number) {
-    LOG(INFO) << "signal " << number << ": shutting down";
+    LOG(INFO) << "received signal " << number << "; shutting down";
     static_cast<Server*>(signal->data)->request_shutdown(/*may_save=*/true);
   };
   uv_signal_init(&loop_, &sigterm_);
@@ -167,34 +167,35 @@ void Server::run() {
   service_manager_.ready();
   uv_run(&loop_, UV_RUN_DEFAULT);
   peer_loop_.finish();
-  LOG(INFO) << "node " << config_.node_id << " exits";
+  LOG(INFO) << "node " << config_.node_id << " is exiting";
 }
 
 void Server::log_start() {
   log_bind_hosts(config_, bind_hosts_, peers_.members().size());
   if (status_.port() != 0) {
-    LOG(INFO) << "metrics, health checks and the status page: "
+    LOG(INFO) << "serving metrics, health checks and the status page at "
               << (config_.tls.mode == TlsMode::kOff ? "http://" : "https://")
               << format_host_port(config_.http_host, status_.port()) << "/";
   }
   if (!replica_->access().password_required() && !config_.clients.protected_mode) {
-    LOG(WARNING) << "protected mode is off and no password is required: everybody who reaches "
+    LOG(WARNING) << "protected mode is off and no password is required: anyone who can reach "
                  << config_.listen_host << ":" << config_.listen_port
-                 << " can read and change all data. --requirepass_file sets a password";
+                 << " can read and modify all data. Set a password with --requirepass_file";
   } else if (!replica_->access().password_required() && !listens_on_loopback(bind_hosts_.client)) {
-    LOG(WARNING) << "without a password only clients of the loopback interface are served, but "
-                 << "this node listens on " << config_.listen_host
-                 << ". All other clients get DENIED. --requirepass_file sets a password";
+    LOG(WARNING)
+        << "no password is set, so only loopback clients are accepted, even though "
+        << "this node listens on " << config_.listen_host
+        << ". All other clients receive a DENIED error. Set a password with --requirepass_file";
   }
   if (config_.tls.mode == TlsMode::kOff && !config_.tls.cert_file.empty()) {
     LOG(WARNING) << "--tls_cert_file has no effect without --tls=require or --tls=allow";
   }
   if (const std::string why = restart_reason(); !why.empty()) {
     events_.report(Severity::kError, "data",
-                   fmt::format("This node has restarted itself, because {}.", why));
+                   fmt::format("This node restarted itself because {}.", why));
   }
   events_.report(Severity::kNote, "process",
-                 fmt::format("This node runs release {}.", kRaftkvVersion));
+                 fmt::format("This node is running release {}.", kRaftkvVersion));
 }
 
 void Server::tick() {
@@ -233,8 +234,7 @@ void Server::yield_to_preferred_leader(const ClusterStatus& cluster, uint64_t no
   turns_.request_turn();
   events_.report(
       Severity::kNote, "leadership",
-      fmt::format("This node transfers leadership to n{}, which has a higher leader_priority.",
-                  id));
+      fmt::format("Transferring leadership to n{}, which has a higher leader_priority.", id));
 }
 
 // Handles SIGHUP: reloads the settings and passwords. An error stays among the health findings

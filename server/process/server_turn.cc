@@ -32,12 +32,12 @@ TurnLoop::NextTurn Server::run_turn() {
       replica_->consensus().in_turn() ? replica_->monotonic_us() : monotonic_clock_us();
   poll_peers();
   bool more = end_replica_turns();
-  if (persistence_.flushes().advance(peers_.cluster_id())) more = true;
+  if (persistence_.flushes().advance(peers_.shard_id())) more = true;
   if (shutdown_.requested()) shutdown_.advance();
   const TurnLoop::NextTurn peers = finish_peer_turn();
   record_turn(began_us);
   if (replica_->dataset().may_be_discarded() && !shutdown_.requested()) {
-    restart_after_error("its data differed from the others': " + storage_.differences().last);
+    restart_after_error("its data diverged from the other nodes: " + storage_.differences().last);
   }
   const uint64_t deadline_us =
       std::min({replica_->next_deadline(), peers.deadline_us, shutdown_.deadline_us()});
@@ -112,9 +112,9 @@ uint64_t Server::standby_turn(uint64_t main_cpu_us) {
   const bool hung_before = core.main_thread_hangs();
   core.standby_turn(main_cpu_us);
   if (core.main_thread_hangs() && !hung_before) {
-    LOG(WARNING) << "the main thread has served no client for " << core.away_us() / 1000
-                 << " ms, so this node does not lead until it is back (--main_thread_stall_ms, "
-                    "--main_thread_busy_ms)";
+    LOG(WARNING) << "the main thread has not served clients for " << core.away_us() / 1000
+                 << " ms; this node will not act as leader until the thread responds again (see "
+                    "--main_thread_stall_ms, --main_thread_busy_ms)";
   }
   status_.answer_as_standby();
   peers_.transport().flush();

@@ -19,7 +19,7 @@ constexpr uint64_t kHttpWaitUs = 500'000;
 
 HttpResponse answer_during_import(const HttpRequest& request) {
   if (request.path == "/livez") return {.body = "ok\n"};
-  return {.status = 503, .body = "not ready: it is reading the file in --import_rdb\n"};
+  return {.status = 503, .body = "not ready: reading the --import_rdb file\n"};
 }
 
 }  // namespace
@@ -45,7 +45,7 @@ Result<> StatusService::start(Host& host, const std::string& listen_host) {
                                      .purpose = "HTTP",
                                      .flag = "--http_listen"});
     if (!bound && config_.http_required) return bound;
-    if (!bound) LOG(WARNING) << bound.error() << ". This node runs without it";
+    if (!bound) LOG(WARNING) << bound.error() << ". Continuing without HTTP";
     if (bound) where = format_host_port(config_.http_host, config_.http_port);
   }
   monitor_ = std::make_unique<HealthMonitor>(

@@ -63,7 +63,8 @@ void UserWatch::announce() {
     next_announcement_us_ = now_us + kAnnounceIntervalUs;
     for (const Member& member : replica_.members().all()) {
       if (member.id == replica_.consensus().id()) continue;
-      send(member.id, SideMessageType::kUserChanges, changes);
+      replica_.consensus().send_side_message(member.id,
+                                             encode(SideMessageType::kUserChanges, changes));
       unacknowledged_.try_emplace(member.id, now_us);
     }
   }
@@ -72,8 +73,8 @@ void UserWatch::announce() {
   if (std::ranges::all_of(unacknowledged_, is_cut_off)) replica_.access().set_announced(changes);
 }
 
-void UserWatch::send(raft::NodeId to, SideMessageType type, uint64_t changes) {
-  replica_.consensus().send_side_message(to, static_cast<char>(type) + std::to_string(changes));
+std::string UserWatch::encode(SideMessageType type, uint64_t changes) {
+  return static_cast<char>(type) + std::to_string(changes);
 }
 
 bool UserWatch::on_side_message(raft::NodeId from, std::string_view message) {
@@ -88,7 +89,7 @@ bool UserWatch::on_side_message(raft::NodeId from, std::string_view message) {
   } else if (leader == from || leader == 0) {
     announced_changes_ = changes;
     compare_with_leader();
-    send(from, SideMessageType::kUserChangesAck, changes);
+    replica_.consensus().send_side_message(from, encode(SideMessageType::kUserChangesAck, changes));
   }
   return true;
 }
@@ -140,8 +141,9 @@ void UserWatch::write() {
       return write();
     }
     retry_ms_ = uv_now(loop_) + kRetryMs;
-    LOG_EVERY_T(ERROR, 60) << result->error() << ". If this node restarts before that is fixed, "
-                           << "it has older users until it has applied its log";
+    LOG_EVERY_T(ERROR, 60) << result->error()
+                           << ". If this node restarts before the problem is fixed, "
+                           << "it will use outdated ACL users until it has replayed its log";
   });
 }
 

@@ -34,13 +34,13 @@ class UserWatch {
   // Takes the leader's number of changes of users, or a follower's acknowledgement of it. False if
   // the message is of another type.
   bool on_side_message(raft::NodeId from, std::string_view message);
+  static std::string encode(SideMessageType type, uint64_t changes);
 
  private:
   static constexpr uint64_t kRetryMs = 1000;
   static constexpr uint64_t kAnnounceIntervalUs = 500'000;
 
   void announce();
-  void send(raft::NodeId to, SideMessageType type, uint64_t changes);
   void compare_with_leader();
   void close_revoked(bool unlocked);
   void write();

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/tls/session.h"
+#include "base/tls/stream.h"
 #include "server/peer/fault.h"
 #include "server/peer/tagged_fields.h"
 
@@ -51,7 +51,7 @@ std::optional<ClientSource> decode_client_source(std::string_view bytes) {
       fields->get(kSourceLocalAddress, kClientAddressBytesMax, source.local_address) &&
       fields->get(kSourceFromLoopback, from_loopback) &&
       fields->get(kSourcePasswordRequired, password_required) &&
-      fields->get(kSourceCertificateName, tls::Session::kNameBytesMax, source.certificate_name) &&
+      fields->get(kSourceCertificateName, tls::Stream::kNameBytesMax, source.certificate_name) &&
       fields->get(kSourceChannel, channel);
   if (!whole) return std::nullopt;
   source.from_loopback = from_loopback != 0;
@@ -106,11 +106,10 @@ uint64_t ProxyLink::silent_ms(std::optional<uint64_t> known_ms) {
 
 Result<> ProxyLink::on_frame(const Frame& frame) {
   asked_ms_.reset();
-  if (frame.type != FrameType::kClients) return fault("a frame is out of place");
+  if (frame.type != FrameType::kClients) return fault("unexpected frame type");
   auto taken = multiplexer_.receive(frame.payload);
-  LOG_IF(WARNING, !taken) << "the connection for proxied clients with "
-                          << format_address(stream_->remote_end())
-                          << " is closed: " << taken.error();
+  LOG_IF(WARNING, !taken) << "closed the proxy connection with "
+                          << format_address(stream_->remote_end()) << ": " << taken.error();
   if (multiplexer_.opening() != 0 && !asked_ms_) asked_ms_ = uv_now(loop_);
   return taken;
 }
@@ -144,7 +143,7 @@ void ProxyLink::check() {
 }
 
 void ProxyLink::on_closed(const std::string& reason) {
-  VLOG(1) << "a connection for proxied clients has ended: " << reason;
+  VLOG(1) << "proxy connection closed: " << reason;
   multiplexer_.disconnect(end_status_);
   owner_.on_disconnected(*this);
 }

@@ -31,7 +31,7 @@ constexpr uint64_t kSilentLinkMs = 3000;
 // Dials fail for a moment at each change of leaders. Failures that last this long are reported.
 constexpr uint64_t kFailingMs = 1000;
 
-ClientChannel channel_of(const tls::Session* session) {
+ClientChannel channel_of(const tls::Stream* session) {
   if (session == nullptr) return ClientChannel::kPlain;
   return session->has_verified_certificate() ? ClientChannel::kTrusted
                                              : ClientChannel::kAnonymousTls;
@@ -98,7 +98,7 @@ void StandalonePort::begin_listening() {
 
 void StandalonePort::accept(ListeningSocket& listener, int status) {
   if (status != 0) {
-    LOG_EVERY_N(WARNING, 1000) << "can't accept a client: " << uv_strerror(status);
+    LOG_EVERY_N(WARNING, 1000) << "could not accept a client connection: " << uv_strerror(status);
     return;
   }
   auto made = std::make_unique<Relay>(loop_, std::span(buffer_.get(), Pump::kBufferBytes),
@@ -230,8 +230,8 @@ void StandalonePort::dial_failed(const PeerError& error) {
   proxy_error_ = error;
   const std::string reason = error.message();
   if (!failures_.should_log(reason, now)) return;
-  LOG(WARNING) << "clients can't be passed on to the leader, node " << leader_.id << ": " << reason
-               << failures_.suffix();
+  LOG(WARNING) << "could not proxy client connections to leader node " << leader_.id << ": "
+               << reason << failures_.suffix();
 }
 
 void StandalonePort::clear_failures() {
@@ -263,8 +263,9 @@ void StandalonePort::reset_silent_links(const SilenceOf& silence_of) {
     const uint64_t node = link->from().node_id;
     if (node == 0 || link->silent_ms(silence_of(node)) < silence_ms_) continue;
     if (link->reset()) {
-      LOG_EVERY_T(WARNING, 10) << "node " << node << " is silent, so the clients that it proxies "
-                               << "are disconnected";
+      LOG_EVERY_T(WARNING, 10) << "node " << node
+                               << " is unresponsive; closing the client connections "
+                               << "that were proxied through it";
     }
   }
 }
@@ -325,8 +326,9 @@ bool StandalonePort::has_waited_too_long(const Entry& entry) const {
 // keeps its commands.
 void StandalonePort::give_up(Relay& relay) {
   relay.close_gracefully();
-  LOG_EVERY_T(WARNING, 10) << "standalone clients are disconnected: for " << wait_ms_ / 1000
-                           << " s there was no leader that took them";
+  LOG_EVERY_T(WARNING, 10)
+      << "disconnecting standalone clients: could not proxy them to a leader within "
+      << wait_ms_ / 1000 << " s";
 }
 
 // Closes waiting clients that have hung up, to free their maxclients slots; they are not read, so

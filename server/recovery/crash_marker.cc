@@ -29,10 +29,12 @@ struct CrashMarker::Page {
 Result<CrashMarker> CrashMarker::open(const std::string& data_dir) {
   const std::string path = data_dir + "/" + kFile;
   const auto failure = [&path](const char* what) {
-    return std::unexpected(fmt::format("{} can't be {}: {}", path, what, std::strerror(errno)));
+    const int error = errno;
+    return make_error(code_of_errno(error),
+                      fmt::format("could not {} {}: {}", what, path, std::strerror(error)));
   };
   const int fd = ::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
-  if (fd < 0) return failure("opened");
+  if (fd < 0) return failure("open");
   void* memory = MAP_FAILED;
   // Allocates the file's block now. Otherwise a full disk could crash the process when it writes to
   // the page.
@@ -45,7 +47,7 @@ Result<CrashMarker> CrashMarker::open(const std::string& data_dir) {
   const int saved = errno;
   ::close(fd);
   errno = saved;
-  if (memory == MAP_FAILED) return failure("mapped");
+  if (memory == MAP_FAILED) return failure("map");
 
   auto* page = static_cast<Page*>(memory);
   const CommandPosition last{page->progress.index, page->progress.ordinal};
@@ -120,8 +122,7 @@ std::string describe(const CrashMarker::Crash& crash, const raft::LogReader& log
   const std::string name = is_command_in_log(command, recovered) ? command_name(log, command) : "";
   const std::string which = fmt::format("command {} of entry {}{}", command.ordinal, command.index,
                                         name.empty() ? "" : fmt::format(" ({})", name));
-  if (crash.times < 2)
-    return fmt::format("the previous process crashed while it applied {}", which);
+  if (crash.times < 2) return fmt::format("the previous process crashed while applying {}", which);
   // Until a snapshot has their result, the commands that were skipped before must be named again.
   std::string earlier;
   for (const CommandPosition& skipped : crash.skipped_earlier) {
@@ -129,9 +130,9 @@ std::string describe(const CrashMarker::Crash& crash, const raft::LogReader& log
       earlier += fmt::format("{}:{},", skipped.index, skipped.ordinal);
   }
   return fmt::format(
-      "THIS NODE HAS CRASHED {} TIMES WHILE IT APPLIED {}. If it crashes there again, and the "
-      "other nodes do, too, start all of them with --skip_command={}{}:{}; see \"When a command "
-      "crashes every node\" in docs/operating/recovery.md",
+      "THIS NODE HAS CRASHED {} TIMES WHILE APPLYING {}. If this command keeps crashing all nodes, "
+      "start all nodes with --skip_command={}{}:{}; see \"When a command crashes every node\" in "
+      "docs/operating/recovery.md",
       crash.times, which, earlier, command.index, command.ordinal);
 }
 
@@ -142,30 +143,32 @@ std::optional<CommandPosition> command_to_skip(const CommandPosition& wanted,
                                                std::string& notice) {
   const std::string flag = fmt::format("--skip_command={}:{}", wanted.index, wanted.ordinal);
   if (wanted.index <= recovered.snapshot.index) {
-    notice = fmt::format(
-        "{}: this node's snapshot includes that entry; leave the flag out from now on", flag);
+    notice =
+        fmt::format("{}: this node's snapshot already includes that entry; remove the flag", flag);
     return std::nullopt;
   }
   if (!is_command_in_log(wanted, recovered)) {
     notice = fmt::format(
-        "{}: this node does not have that entry yet, its log ends at {}; keep the flag: the node "
-        "may crash when it gets the entry, and then needs the flag to start",
+        "{}: this node does not have that entry yet (its log ends at index {}). Keep the flag: the "
+        "node may crash when it receives the entry, and will then need the flag to start",
         flag, recovered.last_index);
     return std::nullopt;
   }
   const std::string name = command_name(log, wanted);
   if (name.empty()) {
-    notice = fmt::format("{}: that entry has no such command; nothing is skipped", flag);
+    notice = fmt::format("{}: that entry contains no such command; nothing will be skipped", flag);
     return std::nullopt;
   }
   if (!record.may_skip_in(wanted.index, named)) {
-    notice = fmt::format("{}: this node has never crashed in that command ({}); it is applied",
+    notice = fmt::format("{}: that command ({}) has never crashed this node, so it will be applied",
                          flag, name);
     return std::nullopt;
   }
   record.accept_skipping(wanted);
-  notice = fmt::format("{}: this node waits in front of that command ({}), until all members do",
-                       flag, name);
+  notice = fmt::format(
+      "{}: this node will pause before that command ({}) until all members have reached the same "
+      "point",
+      flag, name);
   return wanted;
 }
 

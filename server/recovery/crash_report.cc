@@ -13,7 +13,8 @@ namespace {
 
 [[maybe_unused]] void report_fatal_signal(int signal) {
   if (const char* name = RunningCommand::name()) {
-    for (const std::string_view part : {"this node crashed in the command '", name, "'\n"}) {
+    for (const std::string_view part :
+         {"this node crashed while executing the command '", name, "'\n"}) {
       if (write(STDERR_FILENO, part.data(), part.size()) < 0) break;
     }
   }

@@ -70,15 +70,16 @@ Result<DifferenceRecord> read_differences(const std::string& data_dir) {
   std::ifstream file(path, std::ios::binary);
   const std::string text((std::istreambuf_iterator<char>(file)), {});
   if (!file.is_open() || file.bad()) {
-    return std::unexpected(path + " can't be read; check its permissions and the disk");
+    return std::unexpected("could not read " + path + "; check its permissions and the disk");
   }
   auto record = decode_differences(text);
   if (!record) {
-    return std::unexpected(path +
-                           " is damaged or of another release. It says whether the data of this "
-                           "directory were found to differ from the other members': if this node's "
-                           "log reports that, remove the node from the cluster (raftkv-cli members "
-                           "replace) and add it with an empty directory; if not, delete the file");
+    return std::unexpected(
+        path +
+        " is corrupt or was written by a different release. The file records whether this node's "
+        "data has diverged from the other members. If this node's log reports a divergence, use "
+        "'raftkv-cli members replace' to add the node back with an empty data directory. "
+        "Otherwise, delete the file");
   }
   return *std::move(record);
 }
@@ -96,11 +97,11 @@ Result<DifferenceRecord> discard_diverged_data(const std::string& data_dir, stor
   auto record = read_differences(data_dir);
   if (!record || !record->discard) return record;
   const std::string wrong =
-      fmt::format("the data of {} are known to be wrong: {}", data_dir, record->last);
+      fmt::format("the data in {} has diverged from the other nodes: {}", data_dir, record->last);
   RAFTKV_TRY(discard_log_for_repair(log, options, wrong, recovered));
   LOG(ERROR) << wrong
-             << "; its log and snapshots are discarded, and it can't lead until it has recovered "
-                "from the others what it may have acknowledged";
+             << "; the log and snapshots were discarded. This node cannot become the leader until "
+                "it has recovered every write that it may have acknowledged";
   record->discard = false;
   RAFTKV_TRY(write_differences(data_dir, *record));
   return record;

@@ -22,7 +22,8 @@ namespace {
 using storage::RdbReader;
 
 constexpr char kSkipAdvice[] =
-    "To leave such data out, start an empty cluster and use raftkv-cli import --skip_unsupported";
+    "To skip unsupported data, start an empty cluster and load the file with 'raftkv-cli import "
+    "--skip_unsupported'";
 
 // Hashes the bytes that are read. It uses SHA-256, so that an operator can compare with sha256sum.
 class HashedSource final : public storage::ByteSource {
@@ -76,7 +77,7 @@ class DumpReader {
       if (*item == RdbReader::Item::kEnd) break;
       if (std::string problem = load_item(*item, reader); !problem.empty()) return problem;
       if (!progress.is_due()) continue;
-      LOG(INFO) << (keeps_keys_ ? "read " : "checked ") << 100 * reader.offset() / size << " % of "
+      LOG(INFO) << (keeps_keys_ ? "read " : "checked ") << 100 * reader.offset() / size << "% of "
                 << options_.file;
     }
     dump_.digest =
@@ -93,10 +94,10 @@ class DumpReader {
       case RdbReader::Item::kAux:
         return load_aux_field(reader.name(), reader.value());
       case RdbReader::Item::kUnsupportedKey:
-        return fmt::format("key {}: RaftKV can't hold keys {}. {}",
+        return fmt::format("key {}: RaftKV cannot store keys {}. {}",
                            storage::printable_key(reader.key()), reader.value(), kSkipAdvice);
       case RdbReader::Item::kModuleData:
-        return fmt::format("RaftKV can't hold the data of the module {}. {}",
+        return fmt::format("RaftKV does not support data from module {}. {}",
                            storage::printable_key(reader.name()), kSkipAdvice);
       default:
         return "";
@@ -106,14 +107,15 @@ class DumpReader {
   std::string load_key(const RdbReader& reader) {
     const auto key = [&reader] { return storage::printable_key(reader.key()); };
     if (reader.database() >= options_.databases) {
-      return fmt::format("the key {} is in database {}, but --databases={} allows only 0 to {}",
-                         key(), reader.database(), options_.databases, options_.databases - 1);
+      return fmt::format(
+          "key {} is in database {}, but --databases={} allows only databases 0 to {}", key(),
+          reader.database(), options_.databases, options_.databases - 1);
     }
     // Skips a key that expired at or before the Unix epoch, because all nodes agree that it is
     // gone.
     if (reader.expiry_ms() != RdbReader::kNoExpiry && reader.expiry_ms() <= 0) return "";
     if (!keeps_keys_ || storage::store_key(reader, dump_.databases)) return "";
-    return fmt::format("the key {} comes twice", key());
+    return fmt::format("duplicate key {}", key());
   }
 
   std::string load_aux_field(std::string_view name, std::string_view value) {
@@ -130,13 +132,13 @@ class DumpReader {
   std::string load_parts() {
     storage::SnapshotParts parts = fields_.take_parts();
     auto users = acl::UserSet::decode(parts[std::string(UserTable::kName)]);
-    if (!users) return "its users: " + users.error().text;
+    if (!users) return "invalid ACL users: " + users.error().text;
     dump_.users.restore(std::move(*users));
     auto settings = SharedSettings::decode(parts[std::string(SharedSettings::kName)]);
-    if (!settings) return "its settings: " + settings.error().text;
+    if (!settings) return "invalid settings: " + settings.error().text;
     dump_.settings = *std::move(settings);
     auto shard = ShardRecord::decode(parts[std::string(ShardState::kName)]);
-    if (!shard) return "the record of its shard: " + shard.error().text;
+    if (!shard) return "invalid shard record: " + shard.error().text;
     if (shard->is_alone()) return "";
     if (const auto header = header_.finish(); header && shard->data_time_ms == 0)
       shard->data_time_ms = static_cast<int64_t>(header->meta.time_us / 1000) - header->unix_epoch;
@@ -160,8 +162,8 @@ Result<std::string> check_dump(const ImportRdbOptions& options) {
   RAFTKV_TRY(DumpReader(options, false, dump).read());
   if (const uint32_t of = std::max(dump.shard.record().number, 1U); options.shard != of) {
     return std::unexpected(
-        fmt::format("{0} has the data of shard {1}, but this node is of shard {2}. Give it the "
-                    "file of shard {2}, or the setting shard = {1}",
+        fmt::format("{0} contains the data of shard {1}, but this node belongs to shard {2}. Use "
+                    "the file for shard {2}, or start this node with --shard={1}",
                     options.file, of, options.shard));
   }
   return dump.digest;

@@ -27,7 +27,7 @@ ShardRecord drop_hidden_keys(ShardRecord record, data::Databases& databases) {
     databases.for_each([&](uint32_t number, const data::Keyspace&) { numbers.push_back(number); });
     for (const uint32_t number : numbers) keep_only_slots(owned, databases.at(number));
   }
-  record.trimming = false;
+  record.cleaning = false;
   record.importing = {};
   record.import_epoch = 0;
   return record;

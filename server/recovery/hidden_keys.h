@@ -1,4 +1,4 @@
-// A file that outlives its deployment must have only the keys that its shard has served. The others
+// A file that outlives its cluster must have only the keys that its shard has served. The others
 // are stale, or half copied, and would come back to life.
 #pragma once
 

@@ -16,9 +16,10 @@ std::string ImportedLibraries::add(std::string_view code) {
   const auto commands = LibraryLoader(interpreter_, *this).load(libraries_, call);
   if (!commands) {
     const auto head = lua::read_library_head(code);
-    return fmt::format("{} is refused: {} (raftkv-cli import --skip_unsupported leaves it out)",
-                       head ? fmt::format("the library '{}'", head->name) : "a library",
-                       commands.error().text);
+    return fmt::format(
+        "could not load {}: {} (to skip this library, load the file with 'raftkv-cli import "
+        "--skip_unsupported')",
+        head ? fmt::format("library '{}'", head->name) : "a library", commands.error().text);
   }
   for (const auto& command : *commands) {
     const std::vector<std::string_view> words(command.begin(), command.end());
@@ -30,11 +31,11 @@ std::string ImportedLibraries::add(std::string_view code) {
 }
 
 void ImportedLibraries::call(std::span<const std::string_view>, resp::ReplyWriter& reply) {
-  reply.error("ERR there is nothing to be called yet");
+  reply.error("ERR commands cannot be called while a library is being imported");
 }
 
 void ImportedLibraries::log(int, std::string_view text) {
-  LOG(INFO) << "a library of functions says: " << text;
+  LOG(INFO) << "function library: " << text;
 }
 
 }  // namespace raftkv::server

@@ -8,6 +8,7 @@
 #include <mutex>
 #include <utility>
 
+#include "base/plural.h"
 #include "server/auth/user_files.h"
 #include "server/command/cluster/member_context.h"
 #include "server/recovery/dump_reader.h"
@@ -28,7 +29,7 @@ constexpr raft::Term kFirstTerm = 1;
 Result<> write_snapshot(const ImportRdbOptions& options, const storage::SnapshotHeader& header,
                         Dump& dump) {
   auto directory = storage::SnapshotDirectory::open(options.data_dir + "/snapshots");
-  if (!directory) return Failure(directory.error().text);
+  if (!directory) return Failure(directory.error());
   std::mutex mutex;
   std::condition_variable progress;
   uint64_t steps = 0;
@@ -46,7 +47,7 @@ Result<> write_snapshot(const ImportRdbOptions& options, const storage::Snapshot
   for (uint64_t seen = 0; job.state() == State::kScanning || job.state() == State::kWriting;) {
     constexpr size_t kStep = 4096;
     if (timer.is_due()) {
-      LOG(INFO) << "wrote " << job.keys_done() << " of " << job.keys_total() << " keys";
+      LOG(INFO) << "wrote " << job.keys_done() << " of " << plural(job.keys_total(), "key");
     }
     if (job.advance(kStep)) continue;
     if (job.state() == State::kDone || job.state() == State::kFailed) break;
@@ -66,7 +67,7 @@ Result<> record_snapshot_in_log(storage::LogStore& log, const raft::SnapshotMeta
   persist.compaction =
       raft::LogCompaction{.snapshot = meta, .first_index = meta.index + 1, .replaces_log = true};
   const raft::DiskWrite* const batch[] = {&persist};
-  if (auto written = log.write(batch); !written) return Failure(written.error().text);
+  if (auto written = log.write(batch); !written) return Failure(written.error());
   return {};
 }
 
@@ -77,7 +78,7 @@ Result<> store_imported_dump(const ImportRdbOptions& options, const storage::Ide
                                 .term = kFirstTerm,
                                 .membership = bootstrap_membership(first_members(identity, {}))};
   const storage::SnapshotHeader header{.meta = meta,
-                                       .cluster_id = identity.cluster_id,
+                                       .shard_id = identity.shard_id,
                                        .hash_seed = dump.databases.hash_seed(),
                                        .databases = options.databases,
                                        .cluster_version = options.cluster_version};
@@ -93,33 +94,33 @@ Result<> store_imported_dump(const ImportRdbOptions& options, const storage::Ide
 Result<uint64_t> fill_log(const ImportRdbOptions& options, const storage::Identity& identity) {
   // No spare WAL files here: the node creates them when it opens the log after the import.
   const auto log = storage::open_log(options.data_dir, {.spare_wal_files = 0});
-  if (!log) return Failure(log.error().text);
+  if (!log) return Failure(log.error());
   const auto recovered = (*log)->recover();
-  if (!recovered) return Failure(recovered.error().text);
+  if (!recovered) return Failure(recovered.error());
   if (recovered->snapshot.index != 0) return 0;  // the last start has crashed after this step
   if (recovered->hard_state.term != 0 || recovered->repair_until != 0) {
-    return Failure(
-        fmt::format("the log in {} was used or damaged before it had the imported data: "
-                    "replace this node",
-                    options.data_dir));
+    return Failure(fmt::format(
+        "the log in {} was modified or damaged before the import finished; replace this node",
+        options.data_dir));
   }
   const std::string needed = fmt::format(
-      "This node has founded its cluster with the file that has {}, and needs that file in "
-      "--import_rdb until it has stored it. To begin with another one, empty the data directories "
-      "of all founders",
+      "This node's cluster was bootstrapped from an RDB file ({}), and --import_rdb must point to "
+      "that file until the import has finished. To start from a different file, empty the data "
+      "directories of all initial members",
       identity.import_digest);
-  if (options.file.empty()) return Failure("--import_rdb is missing. " + needed);
+  if (options.file.empty()) return Failure("--import_rdb is not set. " + needed);
   const auto dump = read_dump(options, hash_seed_of(founders_of(identity)));
   if (!dump) return Failure(fmt::format("{}. {}", dump.error().text, needed));
   if ((*dump)->digest != identity.import_digest) {
-    return Failure(
-        fmt::format("--import_rdb={} has {}. {}", options.file, (*dump)->digest, needed));
+    return Failure(fmt::format("--import_rdb={} is not the expected file (it has {}). {}",
+                               options.file, (*dump)->digest, needed));
   }
   if (auto stored = store_imported_dump(options, identity, **dump, **log); !stored) {
-    return Failure(stored.error().text + "; solve that, and start again");
+    return make_error(stored.error().code,
+                      stored.error().text + "; fix the problem and restart the node");
   }
   const uint64_t keys = (*dump)->databases.size();
-  LOG(INFO) << "this cluster begins with the " << keys << " keys of " << options.file;
+  LOG(INFO) << "imported " << plural(keys, "key") << " from " << options.file;
   return keys;
 }
 
@@ -128,19 +129,19 @@ Result<uint64_t> fill_log(const ImportRdbOptions& options, const storage::Identi
 Result<uint64_t> advance_import(const ImportRdbOptions& options, const std::string& digest) {
   const auto directory =
       storage::open_data_directory(options.data_dir, new_identity(options.node_id));
-  if (!directory) return Failure(directory.error().text);
+  if (!directory) return Failure(directory.error());
   storage::Identity identity = directory->identity;
   const auto keep = [&] { return storage::rewrite_identity(options.data_dir, identity); };
   if (!identity.has_cluster()) {
     identity.import_digest = digest;
     identity = *identity_at_start(identity, options.flags);
-    if (auto kept = keep(); !kept) return Failure(kept.error().text);
+    if (auto kept = keep(); !kept) return Failure(kept.error());
   }
   if (!identity.import_pending) return 0;
   const auto keys = fill_log(options, identity);
   if (!keys) return keys;
   identity.import_pending = false;
-  if (auto kept = keep(); !kept) return Failure(kept.error().text);
+  if (auto kept = keep(); !kept) return Failure(kept.error());
   return keys;
 }
 
@@ -161,17 +162,17 @@ void remove_imported_dump(const std::string& data_dir) {
 
 Result<ImportRdbReport> import_rdb(const ImportRdbOptions& options) {
   const auto found = storage::peek_identity(options.data_dir);
-  if (!found) return Failure(found.error().text);
+  if (!found) return Failure(found.error());
   const storage::Identity identity = found->value_or(storage::Identity{});
   const bool given = !options.file.empty();
   if (identity.has_cluster() && !identity.import_pending) {
     const bool began_empty = identity.import_digest.empty() && !first_members(identity, {}).empty();
     if (!given || !began_empty) return ImportRdbReport{.ignored = given, .has_cluster = true};
-    return Failure(fmt::format(
-        "--import_rdb fills only a fresh data directory, but {} has the data of cluster {}. To "
-        "restore the file, stop all nodes and move their data directories away. To start with what "
-        "is there, leave --import_rdb out",
-        options.data_dir, identity.cluster_id));
+    return Failure(
+        fmt::format("--import_rdb requires an empty data directory, but {} already contains data "
+                    "(shard ID {}). To restore the file, stop all nodes and move their data "
+                    "directories elsewhere. To start with the existing data, remove --import_rdb",
+                    options.data_dir, identity.shard_id));
   }
   std::string digest;
   if (given && !identity.has_cluster() && !options.flags.listed.empty()) {

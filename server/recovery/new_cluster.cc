@@ -36,7 +36,7 @@ Result<Member> own_member_record(const NewClusterOptions& options,
     if (member.id == options.node_id && !member.client_host.empty()) return member;
   }
   return Failure(fmt::format(
-      "the log of {} does not say where node {} is reached: give --listen (and --peer_listen)",
+      "the log in {} contains no address for node {}; specify --listen (and --peer_listen)",
       options.data_dir, options.node_id));
 }
 
@@ -64,7 +64,7 @@ Result<> rename_cluster(const std::string& data_dir, const storage::Identity& id
   std::filesystem::remove(data_dir + "/" + KnownPeers::kFile, error);
   if (error) {
     return Failure(
-        fmt::format("{}/{} can't be removed: {}", data_dir, KnownPeers::kFile, error.message()));
+        fmt::format("could not remove {}/{}: {}", data_dir, KnownPeers::kFile, error.message()));
   }
   return storage::rewrite_identity(data_dir, identity);
 }
@@ -110,52 +110,55 @@ std::string report(const NewClusterOptions& options, const LogToKeep& source,
   // current term.
   std::string text = fmt::format(
       "node {}, {}\n"
-      "  old cluster id  {}\n"
+      "  old shard ID    {}\n"
       "  last log index  {} (term {})\n"
       "  last entry at   {}\n",
       options.node_id, options.data_dir, old_id, recovered.last_index, recovered.last_term(),
       last_entry_time_text(options.data_dir, source));
   if (source.damage.empty()) {
     text += fmt::format(
-        "  known committed {}: later entries are kept, but may never have been acknowledged\n",
+        "  known committed {} (later entries are kept, but may never have been acknowledged)\n",
         std::max(recovered.hard_state.commit, recovered.snapshot.index));
   }
   text +=
-      "LOST: every acknowledged write that only the lost nodes had. Use the node with the highest "
-      "term, and of these the one with the highest last log index.\n";
+      "LOST: all acknowledged writes that existed only on the lost nodes. If several nodes "
+      "survived, choose the one with the highest term. If the terms are equal, choose the one with "
+      "the highest last log index.\n";
   if (!source.lost.empty()) {
     text += fmt::format(
         "DAMAGED: {}\n"
-        "LOST BY THAT: {}; what they wrote is missing. All else is kept. If another node's "
-        "directory is intact, check whether it lacks less.\n",
+        "LOST TO DAMAGE: {}; those writes are missing. Everything else is kept. If another node's "
+        "data directory is intact, check whether it is more complete.\n",
         source.damage, source.lost);
   } else if (!source.damage.empty()) {
-    text += fmt::format("DAMAGED: {}\nLOST BY THAT: nothing.\n", source.damage);
+    text += fmt::format("DAMAGED: {}\nLOST TO DAMAGE: nothing.\n", source.damage);
   }
   if (!options.write) {
     return text +
-           "Nothing was changed. To make this node a cluster of its own, stop all other nodes of "
-           "the old cluster permanently, then give --yes_i_accept_data_loss as well.\n";
+           "Nothing was changed. To turn this node into a new single-node cluster, permanently "
+           "stop all other nodes of the old cluster, then rerun with --yes_i_accept_data_loss.\n";
   }
   text +=
-      "BACKUP: the archive of the old cluster ends here. Keep it: it may have writes that this "
-      "node lacks. raftkv-cli backup --follow begins a new archive once it reaches the new "
-      "cluster; check that with raftkv-cli backup verify.\n";
+      "BACKUP: the old cluster's archive ends here. Keep it, because it may contain writes that "
+      "this node is missing. A continuous backup ('raftkv-cli backup --follow') starts a new "
+      "archive once it connects to the new cluster; confirm this with 'raftkv-cli backup "
+      "verify'.\n";
   if (!options.node_name.empty()) {
     return text + fmt::format(
-                      "DONE: this directory is now a cluster of {} alone.\n"
-                      "  new cluster id  {}\n"
-                      "Start it with its usual settings. Nodes with empty directories join by "
-                      "themselves, if their --peers has this node.\n",
+                      "DONE: {} is now the only member of a new cluster.\n"
+                      "  new shard ID    {}\n"
+                      "Start the node with its usual settings. Nodes with empty data directories "
+                      "join automatically if this node is in their --peers list.\n",
                       options.node_name, new_id);
   }
   return text + fmt::format(
-                    "DONE: this directory is now a cluster of node {} alone.\n"
-                    "  new cluster id  {}\n"
-                    "Start it with its usual settings. If they have a cluster_id, change it to the "
-                    "new one.\n"
-                    "Then add nodes with empty directories and new ids: raftkv-server --join "
-                    "--cluster_id={} ..., and raftkv-cli members add --nodes {} ...\n",
+                    "DONE: node {} is now the only member of a new cluster.\n"
+                    "  new shard ID    {}\n"
+                    "Start the node with its usual settings. If they include shard_id, change it "
+                    "to the new shard ID.\n"
+                    "Then add more nodes, each with an empty data directory and a new node ID. "
+                    "Start each node with 'raftkv-server --join --shard_id={} ...', then run "
+                    "'raftkv-cli members add --nodes {} ...'.\n",
                     options.node_id, new_id, new_id, client_endpoint(self).to_string());
 }
 
@@ -164,8 +167,8 @@ Result<std::string> rewrite_as_new_cluster(const NewClusterOptions& options,
                                            const LogToKeep& source, const storage::Identity& old) {
   const raft::RecoveredState& recovered = source.recovered;
   if (recovered.last_index == 0) {
-    return Failure(
-        fmt::format("{} holds no log: there is nothing to begin with", options.data_dir));
+    return Failure(fmt::format("{} contains no log, so there is nothing to create a cluster from",
+                               options.data_dir));
   }
   const auto history =
       raft::MembershipHistory::recovered(recovered, bootstrap_membership(first_members(old, {})));
@@ -190,10 +193,10 @@ Result<std::string> rewrite_as_new_cluster(const NewClusterOptions& options,
       return Failure(renamed.error());
     }
     if (auto appended = append_membership(*source.log, recovered, *self); !appended) {
-      return Failure(appended.error().text + "; solve that, and run this again");
+      return Failure(appended.error().text + "; fix the problem and rerun this command");
     }
   }
-  return report(options, source, old.cluster_id, identity.cluster_id, *self);
+  return report(options, source, old.shard_id, identity.shard_id, *self);
 }
 
 }  // namespace
@@ -204,16 +207,15 @@ Result<std::string> force_new_cluster(const NewClusterOptions& options) {
   const auto differences = read_differences(options.data_dir);
   if (!differences) return Failure(differences.error());
   if (differences->discard) {
-    return Failure(
-        fmt::format("the data of {} differ from what the other nodes had: {}. Use the "
-                    "directory of another node",
-                    options.data_dir, differences->last));
+    return Failure(fmt::format(
+        "the data in {} has diverged from the other nodes: {}. Use another node's data directory",
+        options.data_dir, differences->last));
   }
   auto source = open_or_salvage(options.data_dir);
   if (!source) return Failure(source.error());
   auto report = rewrite_as_new_cluster(options, *source, directory->identity);
   auto settled = finish_salvage(*std::move(source), options.data_dir, report && options.write,
-                                "log-of-" + directory->identity.cluster_id);
+                                "log-of-" + directory->identity.shard_id);
   if (!report) return report;
   if (!settled) return Failure(settled.error());
   return report;

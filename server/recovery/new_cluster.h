@@ -28,7 +28,7 @@ struct NewClusterOptions {
 // line.
 //
 // It makes these changes, in this order. The peers that the node had met are forgotten. The
-// directory gets a new cluster id and incarnation, so that no node of the old cluster talks to it
+// directory gets a new shard ID and incarnation, so that no node of the old cluster talks to it
 // any more. A new last entry in the log makes the node the only voter. After a crash in between,
 // call it again.
 Result<std::string> force_new_cluster(const NewClusterOptions& options);

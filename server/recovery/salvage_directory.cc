@@ -32,7 +32,8 @@ Result<raft::SnapshotMeta> newest_intact_snapshot(
         file ? storage::verify_snapshot(**file, info.id, "") : std::unexpected(file.error());
     if (header) return header->meta;
     if (header.error().code != ErrorCode::kCorruption) {
-      return std::unexpected(header.error().text + "; solve that, or move this file away");
+      return std::unexpected(header.error().text +
+                             "; fix the problem, or move this file elsewhere");
     }
   }
   return raft::SnapshotMeta{};
@@ -61,7 +62,7 @@ std::string describe(const storage::SalvageResult& salvaged) {
   std::string text = storage::describe(salvaged.lost);
   if (salvaged.uncertain_last_index != 0) {
     if (!text.empty()) text += ", and ";
-    text += fmt::format("what may have come after entry {}", salvaged.uncertain_last_index);
+    text += fmt::format("any entries after entry {}", salvaged.uncertain_last_index);
   }
   return text;
 }
@@ -80,18 +81,19 @@ Result<LogToKeep> open_or_salvage(const std::string& data_dir) {
     } else if (recovered->repair_until != 0) {
       parts = log_parts_to_salvage(path, *recovered);
       why = fmt::format(
-          "the other nodes had not finished the repair of {}, which must reach entry {}", path,
-          recovered->repair_until);
+          "the log in {} was still being recovered from the other nodes (entries up to {} are "
+          "required)",
+          path, recovered->repair_until);
     } else {
       const auto base = RAFTKV_TRY(newest_intact_snapshot(data_dir, recovered->snapshot.index));
       if (starts_from(base, **log, *recovered)) {
         return LogToKeep{.log = *std::move(log), .recovered = *std::move(recovered)};
       }
-      why = fmt::format("the snapshot of entry {} in {}/snapshots is damaged or missing",
+      why = fmt::format("the snapshot at index {} in {}/snapshots is damaged or missing",
                         recovered->snapshot.index, data_dir);
     }
   }
-  if (parts.empty()) return std::unexpected(why + "; use the directory of another node");
+  if (parts.empty()) return std::unexpected(why + "; use another node's data directory");
   const auto base = RAFTKV_TRY(newest_intact_snapshot(data_dir));
   const std::string salvaged = storage::salvaged_path(path);
   std::error_code ignored;
@@ -100,7 +102,7 @@ Result<LogToKeep> open_or_salvage(const std::string& data_dir) {
   if (!lost) {
     fs::remove_all(salvaged, ignored);
     return std::unexpected(
-        fmt::format("{}. The log can't be salvaged: {}", why, lost.error().text));
+        fmt::format("{}. Could not salvage the log: {}", why, lost.error().text));
   }
   auto log = RAFTKV_TRY(storage::RocksLogStore::open(salvaged, {.spare_wal_files = 0}));
   auto recovered = RAFTKV_TRY(log->recover());

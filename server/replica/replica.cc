@@ -37,11 +37,11 @@ Replica::Replica(ReplicaOptions options, const raft::RecoveredState& recovered,
   state_.databases().set_count(options_.databases);
   state_.databases().set_cluster_version(options_.cluster_version_max);  // until the log says
   state_.timing().configure(options_.timing);
-  state_.shard().set_identity(options_.shard, options_.snapshots.cluster_id);
+  state_.shard().set_identity(options_.shard, options_.snapshots.shard_id);
 }
 
-void Replica::set_cluster_id(const std::string& id) {
-  dataset_.snapshots().set_cluster_id(id);
+void Replica::set_shard_id(const std::string& id) {
+  dataset_.snapshots().set_shard_id(id);
   state_.shard().set_identity(options_.shard, id);
 }
 

@@ -49,8 +49,8 @@ class Replica {
   void persisted(raft::DiskWrite write);
   // Takes what a node of another shard has passed to ReplicaPorts::send_to_shard().
   void on_shard_message(std::string_view envelope);
-  // The cluster is founded, and has this id.
-  void set_cluster_id(const std::string& id);
+  // The cluster has been bootstrapped with this shard ID.
+  void set_shard_id(const std::string& id);
   // The host has loaded the snapshot that `recovered` or ReplicaPorts::load_snapshot() named. Does
   // nothing if a newer one was installed in the meantime.
   void loaded(LoadedState state);

@@ -20,7 +20,7 @@ namespace raftkv::server {
 // are older than the replica refer to this. They must not use the replica while the slot is empty.
 using ReplicaSlot = std::unique_ptr<Replica>;
 
-// A subclass adds what the replica does not know: the cluster's id, and the members' addresses.
+// A subclass adds what the replica does not know: the shard ID, and the members' addresses.
 class ReplicaClusterState : public ClusterState {
  public:
   explicit ReplicaClusterState(const ReplicaSlot& replica) : replica_(replica) {}

@@ -74,7 +74,7 @@ void Replica::sync_role_with_core() {
 }
 
 void Replica::begin_leading(raft::Term term) {
-  executor_.stop_script("CLUSTERDOWN this node has become the leader while the script ran");
+  executor_.stop_script("CLUSTERDOWN this node became the leader while the script was running");
   leadership_.begin(term);
   clock_sync_.begin_leading();
   executor_.begin_leading();
@@ -101,7 +101,7 @@ void Replica::release_lost_slots() {
   ShardState& shard = state_.shard();
   if (std::exchange(slot_losses_, shard.losses()) == shard.losses()) [[likely]]
     return;
-  // The deletions of the trim must not reach the new owner through the mover.
+  // The deletions of the cleanup must not reach the new owner through the mover.
   feed_.stop();
   pause_.hold_for_handoff(0);
   observers_.slots_lost();

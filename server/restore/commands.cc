@@ -6,6 +6,7 @@
 #include <map>
 #include <nlohmann/json.hpp>
 
+#include "base/plural.h"
 #include "server/command/info/info.h"
 #include "server/restore/restore.h"
 #include "server/restore/shard_archives.h"
@@ -74,7 +75,7 @@ Json json_of(const History& history, const Survey& found, bool ok) {
   Json json = {{"ok", ok},
                {"archive", history.path()},
                {"age_seconds", age_seconds(found)},
-               {"cluster_id", history.cluster_id()},
+               {"shard_id", history.shard_id()},
                {"periods", Json::array()},
                {"flushes", Json::array()},
                {"flush_count", found.flush_count},
@@ -89,13 +90,13 @@ Json json_of(const History& history, const Survey& found, bool ok) {
 }
 
 void print_survey(const History& history, const Survey& found) {
-  fmt::print("archive   {}\ncluster   {}\n", history.path(), history.cluster_id());
+  fmt::print("archive   {}\nshard ID  {}\n", history.path(), history.shard_id());
   const RestorablePeriod* before = nullptr;
   for (const RestorablePeriod& period : found.periods) {
     if (before != nullptr && before->last.index + 1 < period.first.index) {
       fmt::print("gap       index {} to {}\n", before->last.index + 1, period.first.index - 1);
     }
-    fmt::print("restores  {} to {}, index {} to {}\n", time_text(period.first.unix_us),
+    fmt::print("covers    {} to {}, index {} to {}\n", time_text(period.first.unix_us),
                time_text(period.last.unix_us), period.first.index, period.last.index);
     before = &period;
   }
@@ -105,7 +106,7 @@ void print_survey(const History& history, const Survey& found) {
                flush.command, flush.moment.index);
   }
   if (found.flush_count > found.flushes.size()) {
-    fmt::print("{} flushes in the middle are not shown\n",
+    fmt::print("flush     ({} more omitted from the middle of this list)\n",
                found.flush_count - found.flushes.size());
   }
   for (const std::string& problem : found.problems) fmt::print("problem   {}\n", problem);
@@ -118,12 +119,13 @@ Json list_archive(const History& history, Survey found, bool json, const SlotSet
   if (found.periods.empty()) {
     found.problems.emplace_back("nothing can be restored");
   } else if (const raft::Index last = found.periods.back().last.index; last < history.end()) {
-    found.problems.push_back(
-        fmt::format("the newest entries, {} to {}, can't be restored", last + 1, history.end()));
+    found.problems.push_back(fmt::format("the newest log entries ({} to {}) cannot be restored",
+                                         last + 1, history.end()));
   }
   if (!lacking.empty()) {
     found.problems.push_back(fmt::format(
-        "it ends before the shard got {} of its slots; back the shard up again", lacking.size()));
+        "the shard has received {} since it was last backed up; back up the shard again",
+        plural(lacking.size(), "slot")));
   }
   if (!json) print_survey(history, found);
   return json_of(history, found, found.problems.empty());
@@ -151,7 +153,7 @@ Json list_replaced(const std::vector<ArchivedShard>& shards, uint32_t number, Sh
   return replaced;
 }
 
-// The newest archive of each shard. `shards` are of one deployment, the oldest first. Removes those
+// The newest archive of each shard. `shards` are of one cluster, the oldest first. Removes those
 // that it lists from `earlier`.
 Json list_shards(const std::vector<ArchivedShard>& shards, bool json,
                  std::vector<std::string>& earlier) {
@@ -160,14 +162,15 @@ Json list_shards(const std::vector<ArchivedShard>& shards, bool json,
   std::map<uint32_t, const History*> newest;
   SlotSet archived;
   for (const ArchivedShard& shard : shards) {
-    // A restore uses neither a cluster that was replaced, nor one that has yet to replace it.
+    // A restore uses neither a group that was replaced, nor one that has yet to replace it.
     const ShardInfo* listed = known.find(shard.number);
-    if (listed == nullptr || listed->cluster_id != shard.history->cluster_id()) continue;
+    if (listed == nullptr || listed->shard_id != shard.history->shard_id()) continue;
     newest[shard.number] = shard.history;
     if (!listed->left) archived = archived | shard.topology.slots.slots_of(shard.number);
   }
-  Json result = {{"ok", true}, {"deployment", known.deployment}, {"shards", Json::array()}};
+  Json result = {{"ok", true}, {"cluster_id", known.cluster_id}, {"shards", Json::array()}};
   std::map<uint32_t, std::vector<RestorablePeriod>> periods;  // of the shards with slots
+  uint32_t unrestorable = 0;                                  // one of these shards; 0: none
   for (const auto& [number, info] : known.shards) {
     const auto archive = newest.find(number);
     if (archive == newest.end() && info.left) {
@@ -176,19 +179,21 @@ Json list_shards(const std::vector<ArchivedShard>& shards, bool json,
           newest.empty() ? std::nullopt : time_of_removal(*newest.begin()->second, number);
       if (!removed_us) continue;
       periods[number] = {{.first = {0, *removed_us}, .last = {0, INT64_MAX}}};
-      if (!json) fmt::print("shard     {} (removed)\narchive   none here\n\n", number);
+      if (!json) fmt::print("shard     {} (removed)\narchive   none in this location\n\n", number);
       continue;
     }
     if (!json) fmt::print("shard     {}{}\n", number, info.left ? " (removed)" : "");
-    Json one = {{"ok", false}, {"problems", Json::array({"it has no archive here"})}};
+    Json one = {{"ok", false},
+                {"problems", Json::array({"the shard has no archive in this location"})}};
     if (archive != newest.end()) {
       const Survey found = survey(*archive->second, SurveyDepth::kEverything);
       periods[number] = found.periods;
       one = list_archive(*archive->second, found, json, known.slots.slots_of(number) - archived);
       std::erase(earlier, archive->second->path());
     } else if (!json) {
-      fmt::print("problem   it has no archive here\n");
+      fmt::print("problem   the shard has no archive in this location\n");
     }
+    if (periods[number].empty() && !known.slots.slots_of(number).empty()) unrestorable = number;
     one["replaced_periods"] = list_replaced(shards, number, info.grant, json, periods[number]);
     if (known.slots.slots_of(number).empty()) periods.erase(number);
     if (!json) fmt::print("\n");
@@ -201,8 +206,12 @@ Json list_shards(const std::vector<ArchivedShard>& shards, bool json,
     common.push_back({{"first", time_text(first_us)}, {"last", time_text(last_us)}});
     if (!json) fmt::print("common    {} to {}\n", time_text(first_us), time_text(last_us));
   }
-  if (!json && common.empty() && shards.front().history->check_no_outage())
-    fmt::print("common    no time; restore without --until\n");
+  if (json || !common.empty() || !shards.front().history->check_no_outage()) return result;
+  if (unrestorable != 0) {
+    fmt::print("common    none (shard {} has no usable archive)\n", unrestorable);
+  } else {
+    fmt::print("common    none (the archives do not overlap in time); restore without --until\n");
+  }
   return result;
 }
 
@@ -210,13 +219,15 @@ Json list_shards(const std::vector<ArchivedShard>& shards, bool json,
 
 int run_restore(const RestoreArguments& call) {
   if (call.out.empty() || (!call.until.empty() && call.before_index != 0)) {
-    return report_error("restore", call.json, "give --out, and not both --until and --before_index",
+    return report_error("restore", call.json,
+                        "--out is required, and --until cannot be combined with --before_index",
                         kExitUsage);
   }
   if (const auto slots = SlotSet::parse(call.slots); !slots)
     return report_error("restore", call.json, "--slots: " + slots.error().text, kExitUsage);
   if (!call.slots.empty() && (call.shard == 0 || call.before_index != 0)) {
-    return report_error("restore", call.json, "--slots needs --shard, and excludes --before_index",
+    return report_error("restore", call.json,
+                        "--slots requires --shard, and cannot be combined with --before_index",
                         kExitUsage);
   }
   std::optional<int64_t> until_us;
@@ -237,12 +248,12 @@ int run_restore(const RestoreArguments& call) {
   for (const RestoredFile& file : *files) {
     for (const std::string& warning : file.warnings) fmt::print(stderr, "warning: {}\n", warning);
     if (files->size() == 1 && file.shard != 0 && call.shard == 0)
-      fmt::print(stderr, "warning: the file has only the keys of shard {}\n", file.shard);
+      fmt::print(stderr, "warning: the file contains only the keys of shard {}\n", file.shard);
     fmt::print("{}: keys={} index={} time=\"{}\"\n", file.path, file.keys, file.index,
                time_text(file.unix_us));
     for (const auto& [slots, unix_ms] : file.slots) {
       fmt::print("  slots {}: {}\n", slots.text(),
-                 unix_ms == 0 ? "in no archive" : time_text(unix_ms * 1000));
+                 unix_ms == 0 ? "not found in any archive" : time_text(unix_ms * 1000));
     }
   }
   return 0;
@@ -265,14 +276,15 @@ int run_list_backup(const std::string& from, uint32_t shard, bool json) {
   if (const auto read = all->front().check_no_outage(); !read)
     return report_error("backup list", json, read.error());
   if (archives.empty())
-    return report_error("backup list", json, from + " has no archive of that shard");
+    return report_error("backup list", json, from + " contains no archive for the specified shard");
   const ArchivedShard newest = archives.back();
+  if (!json && newest.number != 0) fmt::print("cluster ID  {}\n\n", newest.cluster_id());
   Json result;
   const bool has_shards =
       archives.size() > 1 || newest.number > 1 || newest.topology.shards.size() > 1;
   if (shard == 0 && newest.number != 0 && has_shards) {
     std::erase_if(archives, [&newest](const ArchivedShard& archive) {
-      return archive.deployment() != newest.deployment();
+      return archive.cluster_id() != newest.cluster_id();
     });
     result = list_shards(archives, json, earlier);
   } else {

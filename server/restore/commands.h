@@ -16,7 +16,7 @@ struct RestoreArguments {
   uint64_t before_index = 0;
   uint32_t shard = 0;      // the only one to restore; 0: all
   std::string slots;       // with `shard`: the slots that it owns now; empty: those in its archive
-  std::string deployment;  // empty: the only one that the archives or the time allow
+  std::string cluster_id;  // empty: the only one that the archives or the time allow
   bool json = false;
 };
 

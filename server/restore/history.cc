@@ -41,7 +41,7 @@ Result<std::vector<History>> History::open_all(const std::string& text) {
       !location.is_remote() && std::filesystem::is_regular_file(text, ignored)) {
     return make_error(ErrorCode::kRefused, text +
                                                " is a file, not an archive or a data directory. To "
-                                               "load an RDB file, use raftkv-cli import");
+                                               "load an RDB file, use 'raftkv-cli import'");
   }
   auto listing = location.list();
   if (!listing) return std::unexpected(listing.error());
@@ -62,7 +62,7 @@ Result<std::vector<History>> History::open_all(const std::string& text) {
     if (!all.empty()) history.downloads_ = all.front().downloads_;
     all.push_back(std::move(history));
   }
-  if (all.empty()) return std::unexpected(location.text() + " has only empty archives");
+  if (all.empty()) return std::unexpected(location.text() + " contains only empty archives");
   // After --force_new_cluster two folders have the same time in their names.
   const auto time_in_name = [](const History& one) {
     return one.path_.substr(0, one.path_.rfind('-'));
@@ -87,15 +87,15 @@ Result<History> History::open(std::shared_ptr<const storage::ArchiveFiles> files
   history.path_ = location.text();
   if (storage::is_archive(location, listing)) {
     auto archive = RAFTKV_TRY(storage::read_archive(history.files_, listing));
-    history.cluster_id_ = history.snapshots_cluster_id_ = archive.cluster_id;
+    history.shard_id_ = history.snapshots_shard_id_ = archive.shard_id;
     history.add(std::move(archive));
   } else {
-    if (location.is_remote()) return std::unexpected(history.path_ + " has no archive");
+    if (location.is_remote()) return std::unexpected(history.path_ + " contains no archive");
     const auto identity = RAFTKV_TRY(storage::peek_identity(history.path_));
     if (!identity) {
-      return std::unexpected(history.path_ + " has no archive, and is not a data directory");
+      return std::unexpected(history.path_ + " contains no archive, and is not a data directory");
     }
-    history.cluster_id_ = identity->cluster_id;
+    history.shard_id_ = identity->shard_id;
     history.add_data_directory();
   }
   std::ranges::stable_sort(history.runs_, {}, &EntryRange::first);
@@ -164,7 +164,8 @@ Result<> History::note_outage(Result<> fetched) const {
 // For an error of reading a file that was fetched.
 Error History::explain(const std::string& path, const Error& error) const {
   if (path.empty() || files_->exists(path)) return with_stored_names(error.text);
-  return {ErrorCode::kCancelled, with_stored_names(path) + " was removed meanwhile"};
+  return {ErrorCode::kCancelled,
+          with_stored_names(path) + " was deleted while the archive was being read"};
 }
 
 Result<std::string> History::fetch_start(const storage::ArchivedSnapshot& base) const {
@@ -191,7 +192,7 @@ Result<storage::SnapshotHeader> History::read_header(const storage::ArchivedSnap
 
 Result<storage::SnapshotHeader> History::verify(const storage::ArchivedSnapshot& base) const {
   RAFTKV_TRY(fetch(base));
-  auto header = files_->verify(base, snapshots_cluster_id_);
+  auto header = files_->verify(base, snapshots_shard_id_);
   if (!header) header = std::unexpected(explain(base.path, header.error()));
   release();
   return header;

@@ -30,10 +30,10 @@ class History {
 
   const std::string& path() const { return path_; }
   bool is_remote() const { return files_->location().is_remote(); }
-  const std::string& cluster_id() const { return cluster_id_; }
-  // The id that the snapshots must have. Empty for a data directory: its cluster may have got a new
-  // id by --force_new_cluster.
-  const std::string& snapshots_cluster_id() const { return snapshots_cluster_id_; }
+  const std::string& shard_id() const { return shard_id_; }
+  // The id that the snapshots must have. Empty for a data directory: its shard may have got a new
+  // ID from --force_new_cluster.
+  const std::string& snapshots_shard_id() const { return snapshots_shard_id_; }
   // The states from which a replay can start, ascending. Index 0, without a file, is the empty
   // state before the first entry.
   const std::vector<storage::ArchivedSnapshot>& bases() const { return bases_; }
@@ -88,8 +88,8 @@ class History {
   std::string path_;
   std::shared_ptr<const storage::ArchiveFiles> files_;
   std::shared_ptr<Result<>> downloads_ = std::make_shared<Result<>>();  // the first outage
-  std::string cluster_id_;
-  std::string snapshots_cluster_id_;
+  std::string shard_id_;
+  std::string snapshots_shard_id_;
   std::vector<storage::ArchivedSnapshot> bases_;
   std::vector<EntryRange> runs_;  // ascending by `first`; they may overlap
   std::vector<std::string> problems_;

@@ -31,11 +31,11 @@ RestoreOutput::~RestoreOutput() {
 
 Result<> RestoreOutput::open() {
   if (std::error_code ignored; fs::exists(fs::symlink_status(path_, ignored))) {
-    return Failure(path_ + " is there already: name another file");
+    return Failure(path_ + " already exists; specify a different file");
   }
   std::string aside = path_ + ".tmp-XXXXXX";
   if (::mkdtemp(aside.data()) == nullptr) {
-    return Failure(fmt::format("cannot create {}: {}", path_, std::strerror(errno)));
+    return Failure(fmt::format("could not create {}: {}", path_, std::strerror(errno)));
   }
   auto directory = storage::SnapshotDirectory::open(aside);
   if (!directory) return Failure(directory.error().text);
@@ -43,16 +43,17 @@ Result<> RestoreOutput::open() {
   return {};
 }
 
-Result<> RestoreOutput::stage(std::unique_ptr<OfflineState> state, const std::string& cluster_id) {
+Result<> RestoreOutput::stage(std::unique_ptr<OfflineState> state, const std::string& shard_id) {
   const storage::SnapshotId id{.term = state->term, .index = state->machine.applied_index()};
   const data::Keyspace::Digest digest = state->machine.digest();
-  RAFTKV_TRY(write(*state, cluster_id));
+  RAFTKV_TRY(write(*state, shard_id));
   state.reset();
   staged_ = {id, directory_->path_of(id)};
-  const auto loaded = load_state(staged_, cluster_id);
+  const auto loaded = load_state(staged_, shard_id);
   if (!loaded) return Failure(loaded.error());
   if ((*loaded)->machine.digest() != digest)
-    return Failure("the new file has other data than were written");
+    return Failure(
+        "verification of the new file failed: its contents differ from the data that was written");
   return {};
 }
 
@@ -70,24 +71,25 @@ Result<> RestoreOutput::copy_keys_to(data::Databases& databases) const {
     const auto item = RAFTKV_TRY(reader.next());
     if (item == storage::RdbReader::Item::kEnd) return {};
     if (item == storage::RdbReader::Item::kKey && !storage::store_key(reader, databases))
-      return Failure(fmt::format("the key {} comes twice", storage::printable_key(reader.key())));
+      return Failure(fmt::format("duplicate key {}", storage::printable_key(reader.key())));
   }
 }
 
 Result<> RestoreOutput::publish(const std::string& path) {
   const std::string& aside = staged_.path;
   if (::chmod(aside.c_str(), S_IRUSR | S_IWUSR) != 0 || !storage::rename_new(aside, path))
-    return Failure(fmt::format("cannot name {}: {}", path, std::strerror(errno)));
+    return Failure(
+        fmt::format("could not rename the temporary file to {}: {}", path, std::strerror(errno)));
   return storage::sync_directory(directory_->path() + "/..");
 }
 
-Result<> RestoreOutput::write(OfflineState& state, const std::string& cluster_id) {
+Result<> RestoreOutput::write(OfflineState& state, const std::string& shard_id) {
   StateMachine& machine = state.machine;
   const storage::SnapshotHeader header{.meta = {.index = machine.applied_index(),
                                                 .term = state.term,
                                                 .time_us = machine.log_time_us(),
                                                 .membership = {}},
-                                       .cluster_id = cluster_id,
+                                       .shard_id = shard_id,
                                        .hash_seed = machine.databases().hash_seed(),
                                        .databases = machine.database_count(),
                                        .unix_epoch = machine.unix_epoch(),

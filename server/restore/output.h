@@ -22,7 +22,7 @@ class RestoreOutput {
   Result<> open();
   // Writes `state`, and reads it back to verify it. Frees `state` before reading, so that the data
   // are in memory only once.
-  Result<> stage(std::unique_ptr<OfflineState> state, const std::string& cluster_id);
+  Result<> stage(std::unique_ptr<OfflineState> state, const std::string& shard_id);
   // Loads the staged file and removes it.
   Result<std::unique_ptr<OfflineState>> take_back();
   // Adds the keys of the staged file to `databases`, which must have none of them.
@@ -31,7 +31,7 @@ class RestoreOutput {
   Result<> publish(const std::string& path);
 
  private:
-  Result<> write(OfflineState& state, const std::string& cluster_id);
+  Result<> write(OfflineState& state, const std::string& shard_id);
 
   const std::string path_;
   std::unique_ptr<storage::SnapshotDirectory> directory_;

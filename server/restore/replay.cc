@@ -56,8 +56,10 @@ Result<LoggedSkipsAndVerdict> find_skips_and_verdict(const History& history, raf
     return upgrade == nullptr || upgrade->version <= data::newest_cluster_version();
   });
   if (read >= target) return decisions;
-  if (walked) return Failure(fmt::format("entry {} and those after it need a newer release", read));
-  return Failure(fmt::format("{}. The last state before that is --before_index {}",
+  if (walked)
+    return Failure(
+        fmt::format("a newer release is required to replay the log from entry {} onward", read));
+  return Failure(fmt::format("{}. To restore the data up to that point, use --before_index {}",
                              walked.error().text, read + 1));
 }
 
@@ -69,7 +71,8 @@ class Replay {
   // Applies `entry` to the state machine. False on failure; error() says why.
   bool apply(const raft::Entry& entry) {
     if (entry.term < state_.term || entry.time_us < machine_.log_time_us()) {
-      return fail(fmt::format("entry {} does not continue the state before it", entry.index));
+      return fail(
+          fmt::format("log entry {} is inconsistent with the preceding state", entry.index));
     }
     state_.term = entry.term;
     machine_.advance_to(entry);
@@ -105,7 +108,8 @@ class Replay {
     }
     const CommandSpec* spec = CommandTable::instance().resolve(reader_.args());
     if (spec == nullptr || !spec->is_data()) {
-      return fail(fmt::format("entry {} has a command of a newer release", place.index));
+      return fail(fmt::format("log entry {} contains a command that requires a newer release",
+                              place.index));
     }
     if (!spec->is_write()) return true;
     resp::ReplyWriter reply(discarded_replies_);
@@ -130,10 +134,11 @@ class Replay {
     const Digest own = check->with_sessions ? machine_.digest()
                                             : machine_.databases().digest(machine_.log_time_ms());
     if (own == decisions_.verdict.digest) return true;
-    return fail(fmt::format(
-        "at index {} the replay has other data than the cluster had. Files of two histories are "
-        "mixed, or the snapshot is of a node whose data were wrong",
-        entry.index));
+    return fail(
+        fmt::format("at index {}, the replayed data does not match the cluster's digest. Either "
+                    "the archive contains files from two different Raft logs, or the snapshot came "
+                    "from a node with corrupt data",
+                    entry.index));
   }
 
   bool fail(std::string why) {
@@ -155,26 +160,28 @@ std::string why_unreachable(const History& history, raft::Index target) {
   for (const storage::ArchivedSnapshot& one : history.bases()) {
     if (one.id.index <= target) base = one.id.index;
   }
-  const std::string text =
-      fmt::format("{} does not have the state before index {}", history.path(), target + 1);
-  if (history.bases().empty()) return text + ": it has no snapshot";
+  const std::string text = fmt::format("cannot restore {} to the point just before index {}",
+                                       history.path(), target + 1);
+  if (history.bases().empty()) return text + ": there is no snapshot";
   if (!base)
-    return fmt::format("{}: it begins after index {}", text, history.bases().front().id.index);
+    return fmt::format("{}: the oldest snapshot is at index {}", text,
+                       history.bases().front().id.index);
   const raft::Index missing = history.last_contiguous_index(*base) + 1;
-  return fmt::format("{}: {} entry {}. The last state before that is --before_index {}", text,
-                     missing > history.end() ? "it ends before" : "there is a gap from", missing,
-                     missing);
+  return fmt::format(
+      "{}: {} entry {}. To restore the data up to that point, use --before_index {}", text,
+      missing > history.end() ? "the log ends before" : "the log has a gap starting at", missing,
+      missing);
 }
 
 }  // namespace
 
 Result<std::unique_ptr<OfflineState>> load_state(const storage::ArchivedSnapshot& snapshot,
-                                                 const std::string& cluster_id) {
+                                                 const std::string& shard_id) {
   auto state = std::make_unique<OfflineState>();
   if (snapshot.id.index == 0) return state;
   auto file = storage::open_snapshot_file(snapshot.path);
   if (!file) return Failure(file.error().text);
-  storage::SnapshotLoader loader(*std::move(file), snapshot.id, cluster_id, [] {});
+  storage::SnapshotLoader loader(*std::move(file), snapshot.id, shard_id, [] {});
   while (!loader.done()) {
     print_progress("keys loaded", loader.progress().keys, loader.progress().keys_total);
     // Polls the loader's thread instead of joining it, in order to show progress.
@@ -183,7 +190,7 @@ Result<std::unique_ptr<OfflineState>> load_state(const storage::ArchivedSnapshot
   auto taken = loader.take();
   auto loaded = taken ? decode_loaded_state(*std::move(taken)) : Failure(taken.error().text);
   if (!loaded)
-    return Failure(fmt::format("{} can't be used: {}", snapshot.path, loaded.error().text));
+    return Failure(fmt::format("could not use {}: {}", snapshot.path, loaded.error().text));
   state->machine.restore(*std::move(loaded));
   state->term = snapshot.id.term;
   return state;
@@ -205,7 +212,7 @@ Result<OfflineReplayResult> replay_to(const History& history, raft::Index target
       fmt::print(stderr, "downloading {}\n", history.with_stored_names(base->path));
     const auto fetched = history.fetch(*base);
     auto state =
-        fetched ? load_state(*base, history.snapshots_cluster_id()) : Failure(fetched.error());
+        fetched ? load_state(*base, history.snapshots_shard_id()) : Failure(fetched.error());
     if (!state) {
       problems.push_back(history.with_stored_names(state.error().text));
       continue;

@@ -18,9 +18,9 @@ struct OfflineState {
   raft::Term term = 0;  // of the last applied entry
 };
 
-// Loads and verifies a snapshot of that cluster (empty: of any). The error names the file.
+// Loads and verifies a snapshot of that shard (empty: of any). The error names the file.
 Result<std::unique_ptr<OfflineState>> load_state(const storage::ArchivedSnapshot& snapshot,
-                                                 const std::string& cluster_id);
+                                                 const std::string& shard_id);
 
 struct OfflineReplayResult {
   std::unique_ptr<OfflineState> state;

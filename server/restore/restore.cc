@@ -10,6 +10,7 @@
 #include <set>
 #include <span>
 
+#include "base/plural.h"
 #include "server/recovery/hidden_keys.h"
 #include "server/restore/output.h"
 #include "server/restore/shard_archives.h"
@@ -35,21 +36,21 @@ Result<raft::Index> find_target(const History& history, const RestoreArguments& 
     return Failure(fmt::format("{}", fmt::join(why, ". ")));
   }
   if (!until_us && call.before_index == 0 && !history.problems().empty()) {
-    return Failure(
-        fmt::format("{}. Newer writes may be missing: --before_index {} does without them",
-                    fmt::join(history.problems(), ". "), *target + 1));
+    return Failure(fmt::format(
+        "{}. Newer writes may be missing; to restore without them, use --before_index {}",
+        fmt::join(history.problems(), ". "), *target + 1));
   }
   if (!until_us && call.before_index == 0 && *target < history.end()) {
     return Failure(fmt::format(
-        "this node has not recorded whether the entries {} to {} are committed, and they may have "
-        "acknowledged writes. --before_index {} does without them. If the quorum is permanently "
-        "lost, docs/operating/recovery.md says how to keep them",
+        "log entries {} to {} are not marked as committed on this node, but they may contain "
+        "acknowledged writes. To restore without them, use --before_index {}. If the quorum is "
+        "permanently lost, see docs/operating/recovery.md to learn how to recover them",
         *target + 1, history.end(), *target + 1));
   }
   if (*target > history.committed() && *target <= history.end()) {
     return Failure(fmt::format(
-        "this node has recorded only that the entries up to {} are committed. It records more "
-        "with the next write: send one to the cluster and try again, or use --before_index {}",
+        "log entries after index {} are not yet marked as committed on this node. Send a write to "
+        "the cluster to update the stored commit index and try again, or use --before_index {}",
         history.committed(), history.committed() + 1));
   }
   return target;
@@ -73,7 +74,7 @@ std::vector<ArchiveChoice> list_choices(const std::vector<History>& all,
                                         std::optional<int64_t> until_us) {
   std::vector<ArchiveChoice> choices;
   for (const History& history : all) {
-    const auto shard = identify_shard(history, call.shard, call.deployment);
+    const auto shard = identify_shard(history, call.shard, call.cluster_id);
     if (!shard) {
       history.release();
       continue;
@@ -88,16 +89,16 @@ std::vector<ArchiveChoice> list_choices(const std::vector<History>& all,
   return choices;
 }
 
-// `choices` are of one shard. If they are of one deployment, only the newest grant counts.
+// `choices` are of one shard. If they are of one cluster, only the newest grant counts.
 void drop_replaced(std::vector<ArchiveChoice>& choices) {
   if (choices.empty() || choices.front().shard.number == 0) return;
   Topology known = choices.front().shard.topology;
   for (const ArchiveChoice& choice : choices) {
-    if (choice.shard.deployment() != known.deployment) return;
+    if (choice.shard.cluster_id() != known.cluster_id) return;
     known.merge(choice.shard.topology);
   }
   const auto is_replaced = [&known](const ArchiveChoice& choice) {
-    return known.find(choice.shard.number)->cluster_id != choice.shard.history->cluster_id();
+    return known.find(choice.shard.number)->shard_id != choice.shard.history->shard_id();
   };
   if (!std::ranges::all_of(choices, is_replaced)) std::erase_if(choices, is_replaced);
 }
@@ -105,39 +106,55 @@ void drop_replaced(std::vector<ArchiveChoice>& choices) {
 std::string describe(const ArchivedShard& shard) {
   const auto periods = survey(*shard.history, SurveyDepth::kTimes).periods;
   return (shard.number == 0 ? "" : fmt::format("shard {}: ", shard.number)) +
-         (periods.empty() ? "restores nothing"
+         (periods.empty() ? "nothing to restore"
                           : fmt::format("{} to {}", time_text(periods.front().first.unix_us),
                                         time_text(periods.back().last.unix_us)));
 }
 
-// Returns the archive of one cluster, or those of all shards of one deployment. Chooses only if the
+// Returns the archive of one Raft group, or those of all shards of one cluster. Chooses only if the
 // time leaves no doubt: the newest archive may be of an empty cluster that was started after the
 // disaster.
 Result<std::vector<ArchiveChoice>> choose_archives(std::vector<ArchiveChoice> choices,
                                                    const RestoreArguments& call) {
   if (call.shard != 0 && call.until.empty() && call.before_index == 0) drop_replaced(choices);
-  // The flag that picks these archives and no others.
-  const auto flag_for = [&call](const ArchiveChoice& choice) {
-    return call.shard == 0 && choice.shard.number != 0 ? "--deployment " + choice.shard.deployment()
-                                                       : "--from " + choice.shard.history->path();
+  // The change to the command that picks these archives and no others.
+  const auto option_for = [&call](const ArchiveChoice& choice) {
+    return call.shard == 0 && choice.shard.number != 0
+               ? "add --cluster_id " + choice.shard.cluster_id()
+               : "change the location to " + choice.shard.history->path();
   };
   std::set<std::string> all;
   std::set<std::string> covering;
   for (const ArchiveChoice& choice : choices) {
-    if (choice.covers) covering.insert(flag_for(choice));
-    all.insert(flag_for(choice));
+    if (choice.covers) covering.insert(option_for(choice));
+    all.insert(option_for(choice));
   }
-  if (all.empty()) return Failure(call.from + " has no archive of that shard or deployment");
+  if (all.empty()) {
+    return Failure(fmt::format(
+        "{} contains no archive for the specified shard or cluster{}", call.from,
+        call.cluster_id.empty()
+            ? ""
+            : ". Check that --cluster_id is a cluster ID, not a shard ID; 'raftkv-cli backup list' "
+              "shows both"));
+  }
   if (all.size() > 1 && covering.size() != 1) {
-    std::string text = fmt::format("there are archives of {} clusters. Name one:", all.size());
-    for (const ArchiveChoice& choice : choices)
-      text += fmt::format("\n  {}  ({})", flag_for(choice), describe(choice.shard));
+    std::string text = fmt::format(
+        "found archives from {} different clusters or Raft groups. Do one of the following:",
+        all.size());
+    for (const ArchiveChoice& choice : choices) {
+      const std::string option = option_for(choice);
+      if (all.erase(option) == 0) continue;  // already listed
+      text += "\n  " + option;
+      for (const ArchiveChoice& one : choices) {
+        if (option_for(one) == option) text += "\n    " + describe(one.shard);
+      }
+    }
     return Failure(text);
   }
   const std::string chosen = *(all.size() == 1 ? all : covering).begin();
   std::erase_if(choices, [&](const ArchiveChoice& choice) {
-    if (flag_for(choice) != chosen) choice.shard.history->release();
-    return flag_for(choice) != chosen;
+    if (option_for(choice) != chosen) choice.shard.history->release();
+    return option_for(choice) != chosen;
   });
   return choices;
 }
@@ -159,7 +176,7 @@ struct StagedFile {
     if (!replayed) return Failure(replayed.error());
     const StateMachine& machine = replayed->state->machine;
     epoch_us = machine.unix_epoch() * 1000;
-    cluster_id = history.cluster_id();
+    shard_id = history.shard_id();
     file.archive = history.path();
     file.index = target;
     file.log_time_us = machine.log_time_us();
@@ -186,17 +203,17 @@ struct StagedFile {
     file.keys = machine.databases().size();
     file.shard = record.is_alone() ? 0 : record.number;
     file.gained_time_ms = record.topology.slots.newest(record.owned()).handoff_ms;
-    return output.stage(std::move(state), cluster_id);
+    return output.stage(std::move(state), shard_id);
   }
 
   RestoreOutput output;
   RestoredFile file;
   ShardRecord record;
-  std::string cluster_id;
+  std::string shard_id;
   int64_t epoch_us = 0;
 };
 
-// Restores the shards of one deployment, one after the other, so that it needs the memory of only
+// Restores the shards of one cluster, one after the other, so that it needs the memory of only
 // one. Without --until each gets its newest state.
 class ShardRestore {
  public:
@@ -205,7 +222,7 @@ class ShardRestore {
 
   RestoredFiles run(const std::vector<ArchiveChoice>& archives) {
     if (call_.before_index != 0)
-      return Failure("each shard has its own log, so --before_index needs --shard");
+      return Failure("--before_index requires --shard, because each shard has its own log");
     for (const ArchiveChoice& archive : archives) {
       const auto supersedes = [&archive](const ArchiveChoice& other) {
         return is_superseded(archive.shard, other.shard);
@@ -286,8 +303,8 @@ class ShardRestore {
   std::string why_missing(const SlotDivision& division,
                           const std::vector<ArchiveChoice>& archives) const {
     const Topology& known = division.topology;
-    if (known.deployment.empty()) {
-      std::string text = "no shard of the deployment can be restored";
+    if (known.cluster_id.empty()) {
+      std::string text = "none of the cluster's shards can be restored";
       for (const auto& [number, problem] : problems_) text += problem;
       Topology newest = archives.front().shard.topology;
       for (const ArchiveChoice& archive : archives) newest.merge(archive.shard.topology);
@@ -300,12 +317,13 @@ class ShardRestore {
     });
     if (state == division.records.end()) {
       const auto problem = problems_.find(owner.shard);
-      return fmt::format("shard {} has {} slots, and is missing{}{}", owner.shard,
-                         known.slots.slots_of(owner.shard).size(),
-                         problem != problems_.end()
-                             ? problem->second
-                             : ": " + call_.from + " has no archive of it for that time",
-                         nearest_common_times(known, archives));
+      return fmt::format(
+          "shard {}, which owns {}, is missing{}{}", owner.shard,
+          plural(known.slots.slots_of(owner.shard).size(), "slot"),
+          problem != problems_.end()
+              ? problem->second
+              : ": " + call_.from + " has no archive for this shard that covers the requested time",
+          nearest_common_times(known, archives));
     }
     int64_t before_us = owner.handoff_ms * 1000 - 1;
     for (size_t i = 0; i < states_.size() && !until_us_; ++i) {
@@ -316,8 +334,9 @@ class ShardRestore {
     const auto after_us = time_of_takeover(
         states_[static_cast<size_t>(state - division.records.begin())], slots, owner.epoch);
     return fmt::format(
-        "{} slots were being handed off to shard {}, so no shard has them. Use --until '{}'{}",
-        slots.size(), owner.shard, time_text(before_us),
+        "a handoff of {} to shard {} was in progress at that time, so not all slots have an owner. "
+        "Use --until '{}'{}",
+        plural(slots.size(), "slot"), owner.shard, time_text(before_us),
         after_us ? fmt::format(", or --until '{}'", time_text(*after_us)) : "");
   }
 
@@ -341,11 +360,11 @@ class SlotRestore {
     all_shards.shard = 0;
     auto archives =
         RAFTKV_TRY(choose_archives(list_choices(all, all_shards, until_us_), all_shards));
-    // A cluster that has grown since its backup has become shard 1 of a deployment that is not
-    // known here.
+    // If shards were added after the backup, the only group has become shard 1 of a cluster whose
+    // ID is not known here.
     if (ArchivedShard& only = archives.front().shard; only.number == 0) {
       only.number = 1;
-      only.topology.shards[1] = {.cluster_id = only.history->cluster_id(), .nodes = {ShardNode()}};
+      only.topology.shards[1] = {.shard_id = only.history->shard_id(), .nodes = {ShardNode()}};
     }
     std::vector<SlotSource> sources = RAFTKV_TRY(find_sources(archives));
     // The others are written to files first, so that only the result must fit into memory.
@@ -388,9 +407,9 @@ class SlotRestore {
           return one.shard.topology.find(call_.shard) != nullptr;
         }))
       warnings_.push_back(
-          fmt::format("no archive knows of a shard {}; check --shard", call_.shard));
+          fmt::format("shard {} does not appear in any archive; check --shard", call_.shard));
     std::vector<SlotSource> sources = find_slot_sources(ends, wanted_);
-    if (sources.empty()) return Failure(call_.from + " has none of these slots");
+    if (sources.empty()) return Failure(call_.from + " contains none of the specified slots");
     return sources;
   }
 
@@ -399,7 +418,8 @@ class SlotRestore {
     auto state = RAFTKV_TRY(file.load(*source.archive->history, source.index));
     // The slots were found without a look at the snapshot's checksum.
     if (!(source.slots - file.record.owned()).empty())
-      return Failure(file.file.archive + " has a damaged snapshot; see raftkv-cli backup list");
+      return Failure(file.file.archive +
+                     " contains a corrupt snapshot; run 'raftkv-cli backup list' for details");
     std::ranges::copy(file.file.warnings, std::back_inserter(warnings_));
     restored_.push_back({source.slots, file.file.unix_us / 1000});
     file.record = {.number = source.archive->number, .topology = source.archive->topology};
@@ -437,7 +457,7 @@ RestoredFiles restore_from(const std::vector<History>& all, const RestoreArgumen
                            std::optional<int64_t> until_us, StagedFile& single) {
   if (!call.slots.empty()) return SlotRestore(call, until_us).run(all, single);
   const History* history = &all.front();
-  if (all.size() > 1 || call.shard > 1 || !call.deployment.empty()) {
+  if (all.size() > 1 || call.shard > 1 || !call.cluster_id.empty()) {
     const auto chosen = choose_archives(list_choices(all, call, until_us), call);
     if (!chosen) return Failure(chosen.error());
     if (call.shard == 0 && chosen->front().shard.number != 0)
@@ -447,13 +467,13 @@ RestoredFiles restore_from(const std::vector<History>& all, const RestoreArgumen
   if (auto replayed = single.replay(*history, call, until_us); !replayed)
     return Failure(replayed.error());
   if (call.shard == 1 && single.record.number > 1)
-    return Failure(fmt::format("{} is of shard {}", history->path(), single.record.number));
+    return Failure(fmt::format("{} belongs to shard {}", history->path(), single.record.number));
   // Who names the folder of one shard wants only that.
   if (call.shard == 0 && single.file.shard != 0 &&
       history->path() != storage::Location::parse(call.from)->text()) {
     return Failure(
-        fmt::format("{0} has only the archive of shard {1}, and the other shards are missing. "
-                    "--shard {1} restores that one",
+        fmt::format("{0} contains only the archive of shard {1}; the other shards are missing. To "
+                    "restore just this shard, use --shard {1}",
                     call.from, single.file.shard));
   }
   if (const SlotSet owned = single.record.owned(); single.file.shard != 0 && !owned.empty())

@@ -16,7 +16,7 @@ namespace raftkv::server {
 struct RestoredFile {
   std::string path;
   std::string archive;
-  uint32_t shard = 0;          // 0: the cluster had no others
+  uint32_t shard = 0;          // 0: the cluster had no other shards
   int64_t gained_time_ms = 0;  // Unix time of the newest handoff among its slots; 0: none
   uint64_t keys = 0;
   uint64_t index = 0;

@@ -28,12 +28,12 @@ void walk_topology_changes(const History& history, raft::Index index, raft::Inde
   });
 }
 
-// False for a state from before the shard has joined its present deployment.
+// False for a state from before the shard has joined its present cluster.
 bool has_joined(const ReplayedShard& state) {
   const ShardRecord& record = state.record;
   return record.number != 0 && !record.detached &&
-         record.topology.deployment == state.archive->deployment() &&
-         record.topology.find(record.number)->cluster_id == state.archive->history->cluster_id();
+         record.topology.cluster_id == state.archive->cluster_id() &&
+         record.topology.find(record.number)->shard_id == state.archive->history->shard_id();
 }
 
 // A state that is older than what the others know must not stand in for a later owner of its slots.
@@ -51,12 +51,12 @@ ShardRecord without_outdated_claims(ShardRecord record, const Topology& known,
 SlotMap held_slots(const ArchivedShard& archive, const ShardRecord& record) {
   SlotMap held;
   if (record.number == 0) {
-    // A replacement of shard 1 was an ordinary cluster before, too, but never had these slots.
+    // A replacement of shard 1 was a single-shard cluster before, too, but never had these slots.
     if (archive.number == 1 && archive.topology.find(1)->grant.generation == 0)
       held.assign(SlotSet::all(), {.shard = 1});
-  } else if (record.topology.deployment == archive.deployment() &&
+  } else if (record.topology.cluster_id == archive.cluster_id() &&
              (!record.detached || record.replaced) &&
-             record.self().cluster_id == archive.history->cluster_id()) {
+             record.self().shard_id == archive.history->shard_id()) {
     held = record.topology.slots;
     held.assign(SlotSet::all() - record.owned(), {});
   }
@@ -146,20 +146,20 @@ std::vector<SlotSource> find_slot_sources(
 }
 
 std::optional<ArchivedShard> identify_shard(const History& history, uint32_t number,
-                                            const std::string& deployment) {
+                                            const std::string& cluster_id) {
   ArchivedShard shard{.history = &history};
   const auto is_wanted = [&] {
     return (number == 0 || number == std::max(shard.number, 1U)) &&
-           (deployment.empty() || deployment == shard.deployment());
+           (cluster_id.empty() || cluster_id == shard.cluster_id());
   };
   for (const storage::ArchivedSnapshot& base : std::views::reverse(history.bases())) {
     const auto record = history.read_shard_record(base);
     if (!record) continue;
     shard.number = record->number;
     shard.topology = record->topology;
-    // A shard that is in service keeps its number and deployment, so its log is not needed.
+    // A shard that is in service keeps its number and cluster ID, so its log is not needed.
     const bool serves = !record->is_alone() && !record->detached && !record->self().left &&
-                        record->self().cluster_id == history.cluster_id();
+                        record->self().shard_id == history.shard_id();
     if (serves && !is_wanted()) return std::nullopt;
     walk_topology_changes(
         history, base.id.index, UINT64_MAX,
@@ -171,7 +171,7 @@ std::optional<ArchivedShard> identify_shard(const History& history, uint32_t num
             shard.topology.merge(call.topology);
           } else if (operation == StateOperation::kGrantShards) {
             shard.topology.merge({.shards = call.topology.shards});
-          } else if (operation == StateOperation::kLeaveDeployment) {
+          } else if (operation == StateOperation::kLeaveCluster) {
             ShardInfo& self = shard.topology.shards[shard.number];
             self.left = true;
             self.revision = UINT64_MAX;  // it is the last one
@@ -183,7 +183,7 @@ std::optional<ArchivedShard> identify_shard(const History& history, uint32_t num
   // The only shard was recovered. It serves without joining, so it is a cluster of its own.
   const ShardInfo* first = shard.topology.find(1);
   if (shard.number == 1 && shard.topology.live_shards().size() == 1 && first != nullptr &&
-      first->cluster_id != history.cluster_id()) {
+      first->shard_id != history.shard_id()) {
     shard = {.history = &history};
   }
   return is_wanted() ? std::optional(shard) : std::nullopt;
@@ -228,14 +228,14 @@ SlotDivision divide_slots(const std::vector<ReplayedShard>& states) {
   Topology& known = division.topology;
   for (const ReplayedShard& state : states) {
     if (!has_joined(state)) continue;
-    if (known.deployment.empty()) known = state.record.topology;
+    if (known.cluster_id.empty()) known = state.record.topology;
     known.merge(state.record.topology);
   }
   std::vector<size_t> indices;
   std::vector<ShardRecord> present;
   for (size_t i = 0; i < states.size(); ++i) {
     const ShardRecord& record = states[i].record;
-    if (known.deployment.empty() && record.is_alone() && states[i].archive->number == 1) {
+    if (known.cluster_id.empty() && record.is_alone() && states[i].archive->number == 1) {
       // The cluster had no shards yet.
       division.records[i] = record;
       division.missing = {};

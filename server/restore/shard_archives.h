@@ -16,22 +16,22 @@ namespace raftkv::server {
 // What an archive says at its end about its shard.
 struct ArchivedShard {
   const History* history = nullptr;
-  uint32_t number = 0;  // 0: the cluster has never joined a deployment
-  Topology topology{};  // only its deployment and its list of shards are sure to be up to date
+  uint32_t number = 0;  // 0: the group has never joined a cluster
+  Topology topology{};  // only its cluster ID and its list of shards are sure to be current
 
-  const std::string& deployment() const { return topology.deployment; }
+  const std::string& cluster_id() const { return topology.cluster_id; }
 };
 
 // Reads the start of the newest snapshot and the entries after it, and keeps their copies for a
-// replay. Nothing if the archive is of another shard than `number` (0: any), or of another
-// deployment (empty: any).
+// replay. Nothing if the archive is of another shard than `number` (0: any), or of another cluster
+// (empty: any).
 std::optional<ArchivedShard> identify_shard(const History& history, uint32_t number,
-                                            const std::string& deployment);
-// True if another archive of the deployment, `witness`, knows that the group was replaced or has
-// left. Its last state then has no part in the newest state of the deployment.
+                                            const std::string& cluster_id);
+// True if another archive of the cluster, `witness`, knows that the group was replaced or has
+// left. Its last state then has no part in the newest state of the cluster.
 bool is_superseded(const ArchivedShard& shard, const ArchivedShard& witness);
 
-// The Unix time from which `witness` knows that shard `number` has left the deployment. Nothing if
+// The Unix time from which `witness` knows that shard `number` has left the cluster. Nothing if
 // its oldest snapshot knows that already.
 std::optional<int64_t> time_of_removal(const History& witness, uint32_t number);
 
@@ -62,7 +62,7 @@ struct SlotSource {
   SlotSet slots{};
 };
 
-// Finds the newest state of each of `wanted` in the archives of one deployment, up to the given
+// Finds the newest state of each of `wanted` in the archives of one cluster, up to the given
 // entry of each. Slots that no archive has are left out.
 std::vector<SlotSource> find_slot_sources(
     const std::vector<std::pair<const ArchivedShard*, raft::Index>>& archives,

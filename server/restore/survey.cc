@@ -160,16 +160,17 @@ Result<raft::Index> index_at_time_in_period(const History& history, const Restor
 
 std::string time_not_covered_error(const History& history, const Survey& found, int64_t unix_us) {
   std::string text =
-      fmt::format("{} does not have the state of {}", history.path(), time_text(unix_us));
+      fmt::format("{} has no restore point for {}", history.path(), time_text(unix_us));
   const auto& periods = found.periods;
   const auto before =
       std::find_if(periods.rbegin(), periods.rend(),
                    [&](const RestorablePeriod& period) { return period.last.unix_us < unix_us; });
   if (before != periods.rend()) {
-    text += fmt::format(". Its last state before that is of {}: --before_index {}",
-                        time_text(before->last.unix_us), before->last.index + 1);
+    text += fmt::format(
+        ". The closest earlier restore point is {}; to restore it, use --before_index {}",
+        time_text(before->last.unix_us), before->last.index + 1);
   } else if (!periods.empty()) {
-    text += ". It begins at " + time_text(periods.front().first.unix_us);
+    text += ". The earliest restorable time is " + time_text(periods.front().first.unix_us);
   }
   for (const std::string& problem : found.problems) text += ". " + problem;
   return text;
@@ -208,10 +209,10 @@ Result<raft::Index> last_index_at_time(const History& history, int64_t unix_us) 
   }
   if (indexes.empty()) return std::unexpected(time_not_covered_error(history, found, unix_us));
   if (indexes.size() == 1) return indexes.front();
-  return std::unexpected(fmt::format(
-      "{} is ambiguous, because the cluster's clock was set back: use --before_index {} for the "
-      "first time that it showed this, or {} for the last",
-      time_text(unix_us), indexes.front() + 1, indexes.back() + 1));
+  return std::unexpected(
+      fmt::format("{} is ambiguous, because the cluster's clock was set back: use --before_index "
+                  "{} for the first occurrence of this time, or {} for the last",
+                  time_text(unix_us), indexes.front() + 1, indexes.back() + 1));
 }
 
 }  // namespace raftkv::server

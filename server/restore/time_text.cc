@@ -79,20 +79,25 @@ Result<int64_t> parse_time(std::string_view text) {
   const int64_t fraction_us = consume_fraction_us(rest);
   const std::optional<time_t> zone = parse_zone_offset_seconds(rest);
   if (!shown || (!rest.empty() && !zone)) {
-    return std::unexpected(fmt::format(
-        "'{}' is not a time such as '2026-12-26 14:02:11' or '2026-12-26T14:02:11.5+01:00'", text));
+    return std::unexpected(
+        fmt::format("invalid time '{}': use a format such as '2026-12-26 14:02:11' or "
+                    "'2026-12-26T14:02:11.5+01:00'",
+                    text));
   }
   const std::set<time_t> moments =
       zone ? std::set{*shown - *zone} : unix_times_for_local_time(*shown);
   if (moments.empty()) {
     return std::unexpected(
-        fmt::format("'{}' does not exist here, because the clocks were set forward", text));
+        fmt::format("'{}' does not exist in the local time zone, because the clocks were set "
+                    "forward (daylight saving time)",
+                    text));
   }
   const int64_t first_us = *moments.begin() * kSecondUs + fraction_us;
   if (moments.size() == 1) return first_us;
-  return std::unexpected(
-      fmt::format("'{}' is ambiguous, because the clocks were set back: write '{}' or '{}'", text,
-                  time_text(first_us), time_text(*moments.rbegin() * kSecondUs + fraction_us)));
+  return std::unexpected(fmt::format(
+      "'{}' is ambiguous, because the clocks were set back (daylight saving time); specify '{}' or "
+      "'{}'",
+      text, time_text(first_us), time_text(*moments.rbegin() * kSecondUs + fraction_us)));
 }
 
 std::string time_text(int64_t unix_us) {

@@ -227,7 +227,8 @@ std::string_view Sentinel::fail_over() {
   }
   update();
   if (has_leader_ && !other_nodes_.contains(leader_)) {
-    return "ERR the leader has no Sentinel port (--sentinel_listen); use raftkv-cli transfer";
+    return "ERR the leader has no Sentinel port (--sentinel_listen); use 'raftkv-cli transfer' "
+           "instead";
   }
   if (remote_leader() == nullptr) return kInProgress;
   SentinelMessage message = own_message();
@@ -272,7 +273,7 @@ std::string Sentinel::describe(bool as_sentinel, const SentinelNode& node) const
   const std::string of_master = fmt::format("{} {} {}", options_.name, master.host, master.port);
   if (as_sentinel) {
     return fmt::format("sentinel {} {} {} @ {}",
-                       cluster_node_name(host_.cluster.cluster_id(), node.id), node.sentinel.host,
+                       cluster_node_name(host_.cluster.shard_id(), node.id), node.sentinel.host,
                        node.sentinel.port, of_master);
   }
   if (node.standalone == master) return "master " + of_master;

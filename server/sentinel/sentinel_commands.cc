@@ -26,7 +26,8 @@ void subscribe_to_events(Sentinel& sentinel, LocalContext& context) {
   if (context.client.subscriber->subscribed(kKind) + names.size() > kSentinelSubscriptionsMax ||
       std::ranges::any_of(names, is_long)) {
     return context.reply.error(
-        fmt::format("ERR a client of the Sentinel port may have {} subscriptions of {} bytes each",
+        fmt::format("ERR a Sentinel client is limited to {} subscriptions, and each name is "
+                    "limited to {} bytes",
                     kSentinelSubscriptionsMax, kSentinelChannelBytesMax));
   }
   pubsub::subscribe_by_kind(sentinel.subscriptions(), context, kKind);
@@ -39,13 +40,13 @@ void unsubscribe_from_events(Sentinel& sentinel, LocalContext& context) {
 
 void reply_sentinel_id(Sentinel&, LocalContext& context) {
   context.reply.bulk(
-      cluster_node_name(context.host.cluster.cluster_id(), context.host.cluster.self_id()));
+      cluster_node_name(context.host.cluster.shard_id(), context.host.cluster.self_id()));
 }
 
 void refuse_reconfiguration(Sentinel&, LocalContext& context) {
   context.reply.error(
-      "ERR this Sentinel shows its own cluster and nothing else. The nodes' settings configure it, "
-      "and raftkv-cli members changes the cluster");
+      "ERR this Sentinel monitors only its own cluster and cannot be reconfigured; change the node "
+      "settings, or use 'raftkv-cli members' to change the membership");
 }
 
 void reply_sentinel_help(Sentinel&, LocalContext& context);
@@ -65,27 +66,30 @@ std::span<const SentinelSubcommand> sentinel_subcommands() {
   namespace replies = sentinel_replies;
   static constexpr ArgDoc kName[] = {{.name = "master-name", .type = "string"}};
   static constexpr ArgDoc kPattern[] = {{.name = "pattern", .type = "pattern"}};
-  static constexpr char kRefused[] = "Refused: the settings of the nodes decide.";
+  static constexpr char kRefused[] = "Not supported. Change the node settings instead.";
   static constexpr SentinelSubcommand kSubcommands[] = {
       {"get-master-addr-by-name", 3, replies::master_address, kMaster,
        "Returns the host and port of the master.", kName},
-      {"masters", 2, replies::masters, kMaster, "Describes the only master, in an array."},
-      {"master", 3, replies::master, kMaster, "Describes the master: the leader's standalone port.",
-       kName},
+      {"masters", 2, replies::masters, kMaster,
+       "Lists the monitored masters and their state. There is always exactly one."},
+      {"master", 3, replies::master, kMaster,
+       "Returns the state of the master (the leader's standalone port).", kName},
       {"get-primary-addr-by-name", 3, replies::master_address, kMaster,
-       "The same as GET-MASTER-ADDR-BY-NAME.", kName},
-      {"primaries", 2, replies::masters, kMaster, "The same as MASTERS."},
-      {"primary", 3, replies::master, kMaster, "The same as MASTER.", kName},
-      {"replicas", 3, replies::replicas, kMaster, "Describes the other standalone ports.", kName},
-      {"slaves", 3, replies::replicas, kMaster, "The same as REPLICAS.", kName},
-      {"sentinels", 3, replies::sentinels, kNothing, "Describes the other Sentinel ports.", kName},
-      {"ckquorum", 3, replies::check_quorum, kMaster, "Checks that this node reaches a leader.",
+       "Alias for GET-MASTER-ADDR-BY-NAME.", kName},
+      {"primaries", 2, replies::masters, kMaster, "Alias for MASTERS."},
+      {"primary", 3, replies::master, kMaster, "Alias for MASTER.", kName},
+      {"replicas", 3, replies::replicas, kMaster,
+       "Lists the replicas (the standalone ports of the other nodes).", kName},
+      {"slaves", 3, replies::replicas, kMaster, "Alias for REPLICAS.", kName},
+      {"sentinels", 3, replies::sentinels, kNothing, "Lists the Sentinel ports of the other nodes.",
        kName},
+      {"ckquorum", 3, replies::check_quorum, kMaster,
+       "Checks whether this node can reach a leader.", kName},
       {"failover", -3, replies::failover, kPassword, "Asks the leader to transfer leadership.",
        kName},
-      {"myid", 2, reply_sentinel_id, kNothing, "Returns the id of this Sentinel."},
-      {"reset", 3, replies::reset, kNothing, "Counts the masters that match, and changes nothing.",
-       kPattern},
+      {"myid", 2, reply_sentinel_id, kNothing, "Returns the ID of this Sentinel."},
+      {"reset", 3, replies::reset, kNothing,
+       "Returns the number of matching masters without resetting anything.", kPattern},
       {"flushconfig", 2, [](Sentinel&, LocalContext& context) { context.reply.ok(); }, kNothing,
        "Does nothing: there is no state to save."},
       {"pending-scripts", 2, [](Sentinel&, LocalContext& context) { context.reply.array(0); },
@@ -149,7 +153,7 @@ class SentinelTable {
                          .group = "sentinel",
                          .summary = one.summary,
                          .since = "2.8.4",
-                         .complexity = "O(N) where N is the number of members",
+                         .complexity = "O(N), where N is the number of members",
                          .arguments = one.arguments};
     };
     subcommands_.reserve(sentinel_subcommands().size());  // `commands_` points into it
@@ -157,7 +161,8 @@ class SentinelTable {
       commands_.push_back({&subcommands_.emplace_back(spec_of(one)), one.run, one.needs,
                            fmt::format("sentinel|{}", one.name)});
     }
-    container_ = spec_of({"sentinel", -2, nullptr, {}, "A container for commands of Sentinel."});
+    container_ =
+        spec_of({"sentinel", -2, nullptr, {}, "Container command for the Sentinel subcommands."});
     container_.subcommands = subcommands_;
     commands_.push_back({.spec = &container_, .full_name = container_.name});
     top_level_.push_back(&container_);

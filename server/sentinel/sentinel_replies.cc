@@ -19,7 +19,7 @@ constexpr char kNoSuchMaster[] = "ERR No such master with that name";
 // The reply instead of a master that is down. An error makes client libraries ask their next
 // Sentinel, whereas after the flag s_down some ask this one again.
 constexpr char kMasterUnknownError[] =
-    "NOQUORUM this node reaches no leader, or is shutting down; ask another Sentinel";
+    "NOQUORUM this node cannot reach a leader or is shutting down; try another Sentinel";
 
 // Sentinel sends all values as strings.
 using Fields = std::vector<std::pair<std::string_view, std::string>>;
@@ -175,7 +175,7 @@ void sentinels(Sentinel& sentinel, LocalContext& context) {
   if (!view) return;
   context.reply.array(view->sentinels.size());
   for (const SentinelNode& node : view->sentinels) {
-    const std::string id = cluster_node_name(context.host.cluster.cluster_id(), node.id);
+    const std::string id = cluster_node_name(context.host.cluster.shard_id(), node.id);
     const Fields more = {{"last-hello-message", decimal_text(node.silent_ms)},
                          {"voted-leader", "?"},
                          {"voted-leader-epoch", "0"}};
@@ -192,9 +192,10 @@ void check_quorum(Sentinel& sentinel, LocalContext& context) {
     return context.reply.simple(fmt::format(
         "OK {} usable Sentinels. Quorum and failover authorization can be reached", usable));
   }
-  context.reply.error(fmt::format(
-      "NOQUORUM {} usable Sentinels. This node reaches no leader, and an election needs {} voters",
-      usable, view->quorum));
+  context.reply.error(
+      fmt::format("NOQUORUM {} usable Sentinels. This node cannot reach a leader; an election "
+                  "requires a quorum of {}",
+                  usable, view->quorum));
 }
 
 void failover(Sentinel& sentinel, LocalContext& context) {

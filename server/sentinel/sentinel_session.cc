@@ -47,8 +47,8 @@ std::string SentinelSession::refusal(const SentinelCommand& command) const {
   if (!state_.authenticated && !is_open) return kNoAuthError;
   if (command.needs != SentinelCommand::Needs::kNothing &&
       host_.dataset.shard().phase != ShardPhase::kSingle) {
-    return "ERR this cluster has several shards, so no node is the master of all keys; use a "
-           "client for Redis Cluster, with the client port of any node";
+    return "ERR this cluster has multiple shards, so there is no single master; use a Redis "
+           "Cluster client and connect to the client port of any node";
   }
   if (command.needs == SentinelCommand::Needs::kPassword) {
     constexpr std::string_view kTransfer[] = {"raft.transfer"};
@@ -59,7 +59,7 @@ std::string SentinelSession::refusal(const SentinelCommand& command) const {
       return acl::denial_error(denial, state_.login.user);
     }
     if (host_.services.access().may_lack_changes()) {
-      return "TRYAGAIN this node may lack the latest changes of users; ask another one";
+      return "TRYAGAIN this node may be missing recent ACL changes; try another node";
     }
   }
   if (!(flags & kAllowSubscribed) && is_in_subscriber_mode(state_)) {

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "base/parse_number.h"
+#include "base/plural.h"
 #include "server/command/cluster/member_context.h"
 #include "server/command/core/local_text.h"
 #include "server/replica/group/used_ids.h"
@@ -18,15 +19,15 @@ namespace raftkv::server {
 namespace {
 
 constexpr std::string_view kInProgress =
-    "TRYAGAIN another change of members is under way, or this leader has just begun; RAFT.MEMBERS "
-    "LIST says when the phase is stable";
+    "TRYAGAIN another membership change is in progress, or the leader was just elected; wait until "
+    "RAFT.MEMBERS LIST reports the phase as 'stable'";
 constexpr std::string_view kTransferring =
-    "TRYAGAIN leadership is being handed over; try again when CLUSTER LEADER names the new leader";
+    "TRYAGAIN a leadership transfer is in progress; retry when CLUSTER LEADER shows the new leader";
 constexpr std::string_view kChangeOutcomeUnknownError =
-    "UNKNOWN leadership was lost while members were being changed; RAFT.MEMBERS LIST on the leader "
-    "shows whether that was done";
+    "UNKNOWN leadership was lost during the membership change; run RAFT.MEMBERS LIST on the leader "
+    "to see whether the change took effect";
 constexpr std::string_view kTransferOutcomeUnknownError =
-    "UNKNOWN this node has handed over leadership, but knows no leader yet";
+    "UNKNOWN this node has stepped down, but the new leader is not known yet";
 
 // The highest id that an operator may freely choose for a new member. Above it only the lowest free
 // id is allowed, so that ids never run out: all ids below those of former members eventually count
@@ -40,7 +41,7 @@ std::unexpected<Error> admin_error(std::string text) {
 Result<uint64_t> parse_id(std::string_view text) {
   uint64_t id = 0;
   if (!parse_number(text, id) || id == 0) {
-    return admin_error(fmt::format("ERR '{}' is not a node id; give a number from 1 on", text));
+    return admin_error(fmt::format("ERR invalid node ID '{}'; specify a positive integer", text));
   }
   return id;
 }
@@ -51,7 +52,7 @@ std::string admin_member_text(const Member& member) {
 }
 
 std::string not_a_member(uint64_t id) {
-  return fmt::format("ERR node {} is not a member; RAFT.MEMBERS LIST shows the members", id);
+  return fmt::format("ERR node {} is not a member; see RAFT.MEMBERS LIST", id);
 }
 
 std::string change_error(Replica& replica, const raft::MemberChange& change,
@@ -67,13 +68,13 @@ std::string change_error(Replica& replica, const raft::MemberChange& change,
       return not_a_member(change.id);
     case raft::ChangeError::kAlreadyMember: {
       const Member* member = replica.members().find(change.id);
-      return fmt::format("ERR {} has that role already",
+      return fmt::format("ERR {} already has that role",
                          member ? admin_member_text(*member) : fmt::format("node {}", change.id));
     }
     case raft::ChangeError::kLastVoter:
       return fmt::format(
-          "ERR node {} is the last voter: nobody would be left to keep the data; add another node "
-          "first",
+          "ERR node {} is the last voter and cannot be removed, because no node would be left to "
+          "hold the data; add another node first",
           change.id);
     case raft::ChangeError::kTooMany:
       break;
@@ -93,14 +94,18 @@ std::vector<raft::NodeId> unresponsive_voters(const Replica& replica,
   return silent;
 }
 
-// Returns an error if no quorum of the future voters is reachable, or else an empty string.
+std::string node_list(const std::vector<raft::NodeId>& ids) {
+  return fmt::format("{} {}", ids.size() == 1 ? "node" : "nodes", fmt::join(ids, ", "));
+}
+
+// Returns the end of an error if no quorum of the future voters is reachable, or else "".
 std::string unreachable_majority(const Replica& replica, const std::vector<raft::NodeId>& voters) {
   const std::vector<raft::NodeId> silent = unresponsive_voters(replica, voters);
   if (voters.size() - silent.size() > voters.size() / 2) return "";
   return fmt::format(
-      "the voters would be {}, of whom {} must answer, but nothing is heard from {}: start them "
-      "first, or add FORCE if that is what you want",
-      fmt::join(voters, ", "), voters.size() / 2 + 1, fmt::join(silent, ", "));
+      "would cause a loss of quorum: {} of {} must be reachable, but there is no response from {}. "
+      "Start the unresponsive nodes first, or use FORCE to proceed anyway",
+      voters.size() / 2 + 1, plural(voters.size(), "voter"), node_list(silent));
 }
 
 // Returns why writes would stop while the voter `id` moves to another address. Empty if a quorum
@@ -112,11 +117,11 @@ std::string why_quorum_needs_member(const Replica& replica, raft::NodeId id) {
   std::erase(silent, id);
   if (voters.size() - silent.size() - 1 > voters.size() / 2) return "";
   return fmt::format(
-      "nothing can be written until node {} answers at that address, because {}; add "
-      "FORCE if it runs there already, or if that is what you want",
+      "writes would be unavailable until node {} responds at the new address, because {}. If the "
+      "node is already running at that address, or if you accept the outage, use FORCE",
       id,
-      silent.empty() ? "the others are not a majority"
-                     : fmt::format("nothing is heard from {}", fmt::join(silent, ", ")));
+      silent.empty() ? "the other voters do not form a quorum"
+                     : "there is no response from " + node_list(silent));
 }
 
 // If the leader itself is to be changed, it transfers leadership first, and the next leader makes
@@ -137,7 +142,7 @@ BegunAdmin change_members(Replica& replica, raft::MemberChange change) {
 BegunAdmin propose_barrier(Replica& replica, const InternalEntry& entry) {
   if (replica.leadership().transferring()) return admin_error(std::string(kTransferring));
   const raft::Index index = replica.executor().propose_barrier(entry);
-  if (index == 0) return admin_error("TRYAGAIN the log can't take another entry now");
+  if (index == 0) return admin_error("TRYAGAIN the Raft log cannot accept new entries right now");
   return std::make_unique<AdminWait>(replica, AdminWait::Barrier{index});
 }
 
@@ -167,7 +172,7 @@ BegunAdmin begin_add(Replica& replica, Args args) {
   member->promote = args.size() == 5;
   member->mark = new_member_mark(replica.consensus().term(), replica.consensus().last_index());
   if (const Member* known = replica.members().find(member->id)) {
-    return admin_error(fmt::format("ERR {} is a member already; a new node needs an id of its own",
+    return admin_error(fmt::format("ERR {} is already a member; a new node needs a unique ID",
                                    admin_member_text(*known)));
   }
   const raft::Membership& membership = replica.consensus().membership().membership;
@@ -175,14 +180,14 @@ BegunAdmin begin_add(Replica& replica, Args args) {
   const raft::NodeId free_id = used.first_free(membership);
   if (used.contains(member->id)) {
     return admin_error(
-        fmt::format("ERR the id {} can't be used again; start the new node with an empty data "
-                    "directory and a new id, such as {}",
+        fmt::format("ERR node ID {} cannot be reused; start the new node with an empty data "
+                    "directory and a new ID, such as {}",
                     member->id, free_id));
   }
   if (member->id > std::max(kOperatorChosenIdMax, free_id)) {
     return admin_error(
-        fmt::format("ERR the id {} is too high; start the new node with an empty data "
-                    "directory and a lower id, such as {}",
+        fmt::format("ERR node ID {} is too high; start the new node with an empty data directory "
+                    "and a lower ID, such as {}",
                     member->id, free_id));
   }
   if (const std::string conflict = address_conflict(replica.members().all(), *member);
@@ -233,7 +238,7 @@ static BegunAdmin change_voters(Replica& replica, raft::MemberChange::Kind kind,
   if (member == nullptr) return admin_error(not_a_member(*id));
   const bool promote = kind == raft::MemberChange::Kind::kPromote;
   if (promote && member->role != MemberRole::kLearner) {
-    return admin_error(fmt::format("ERR {} is a voter already", admin_member_text(*member)));
+    return admin_error(fmt::format("ERR {} is already a voter", admin_member_text(*member)));
   }
   std::vector<raft::NodeId> voters = replica.consensus().membership().membership.voters;
   if (promote) {
@@ -245,13 +250,13 @@ static BegunAdmin change_voters(Replica& replica, raft::MemberChange::Kind kind,
   if (!force && !voters.empty()) {
     if (const std::string why = unreachable_majority(replica, voters); !why.empty()) {
       return admin_error(
-          fmt::format("ERR with node {} {} {}", *id, promote ? "promoted" : "removed", why));
+          fmt::format("ERR {} node {} {}", promote ? "promoting" : "removing", *id, why));
     }
   }
   if (promote && !force && !replica.may_become_voter(*id)) {
     return admin_error(
-        fmt::format("TRYAGAIN node {} has not said lately that it supports cluster version {}; "
-                    "start it with a release that does",
+        fmt::format("TRYAGAIN node {} has not recently reported that it supports cluster version "
+                    "{}; start it with a release that supports that version",
                     *id, replica.state().cluster_version()));
   }
   if (!promote) {
@@ -279,34 +284,34 @@ BegunAdmin begin_transfer(Replica& replica, Args args) {
     const Member* member = replica.members().find(target);
     if (member == nullptr) return admin_error(not_a_member(target));
     if (member->role != MemberRole::kVoter) {
-      return admin_error(
-          fmt::format("ERR {} can't lead: it does not vote", admin_member_text(*member)));
+      return admin_error(fmt::format("ERR {} cannot become the leader because it is not a voter",
+                                     admin_member_text(*member)));
     }
   }
   if (replica.leadership().transferring() && !replica.leadership().transfer(target))
     return admin_error(std::string(kTransferring));
   if (!replica.leadership().transfer(target)) {
-    return admin_error(
-        target == 0 ? "ERR there is no other voter that answers"
-                    : fmt::format("ERR nothing is heard from node {}; start it first", target));
+    return admin_error(target == 0
+                           ? "ERR no other voter is reachable"
+                           : fmt::format("ERR node {} is not responding; start it first", target));
   }
   return std::make_unique<AdminWait>(replica, target);
 }
 
 BegunAdmin begin_clock_reset(Replica& replica, Args args) {
   if (args.size() > 2 || (args.size() == 2 && !same_word(args[1], "CONFIRM")))
-    return admin_error("ERR syntax error; RAFT.RESETCLOCK takes only CONFIRM");
+    return admin_error("ERR syntax error; RAFT.RESETCLOCK accepts only the CONFIRM option");
   const std::optional<ClockReset> reset = replica.clock_sync().reset();
   if (!reset) {
     return admin_error(
-        "ERR no quorum of the voters' wall clocks agrees with the leader's; set the clocks first "
-        "(timedatectl), and try again a second later");
+        "ERR the leader's wall clock is out of sync with the clocks of a quorum of voters; "
+        "synchronize the clocks (check with 'timedatectl'), wait a second, and try again");
   }
   if (args.size() == 1) {
     const double ahead_s = static_cast<double>(replica.clock_sync().skew_us()) / 1e6;
     return admin_error(
-        fmt::format("ERR nothing was changed: this would set the cluster's time {} by {:.1f} s, "
-                    "and keep the remaining TTLs; send RAFT.RESETCLOCK CONFIRM to do so",
+        fmt::format("ERR this would set the cluster's time {} by {:.1f} s, preserving remaining "
+                    "TTLs. No changes were made; run RAFT.RESETCLOCK CONFIRM to proceed",
                     ahead_s > 0 ? "back" : "forward", std::abs(ahead_s)));
   }
   return propose_barrier(replica, *reset);
@@ -316,7 +321,7 @@ BegunAdmin begin_clock_reset(Replica& replica, Args args) {
 // same cluster version on the leader and in a replay.
 BegunAdmin begin_upgrade(Replica& replica, Args) {
   if (!replica.executor().is_ready_leader())
-    return admin_error("TRYAGAIN this leader has just begun");
+    return admin_error("TRYAGAIN the leader was just elected and is not ready yet");
   const auto version = replica.versions().common();
   if (!version) return admin_error(version.error().text);
   if (std::string error = replica.gossip().upgrade_obstacle(*version); !error.empty())
@@ -388,8 +393,8 @@ std::optional<std::string> AdminWait::change_outcome(Replica& replica) {
 
 std::optional<std::string> AdminWait::barrier_outcome(const Replica& replica) const {
   if (replica.consensus().leading_term() != term_)
-    return "UNKNOWN leadership was lost before the change was committed; it is safe to send the "
-           "command again";
+    return "UNKNOWN leadership was lost before the change was committed; it is safe to retry the "
+           "command";
   if (replica.state().applied_index() < index_) return std::nullopt;
   return "";
 }
@@ -399,11 +404,11 @@ std::optional<std::string> AdminWait::transfer_outcome(Replica& replica) {
   if (consensus.is_leader() && consensus.term() == term_) {
     if (replica.leadership().transferring()) return std::nullopt;
     if (replica.executor().scripts().running() != nullptr) {
-      return "ERR leadership stays here, because a script is running; wait for it, or end it with "
-             "SCRIPT KILL";
+      return "ERR could not transfer leadership because a script is running; wait for it to "
+             "finish, or stop it with SCRIPT KILL";
     }
-    return "ERR leadership was not taken over, and stays here: the node lags behind, or can't lead "
-           "yet";
+    return "ERR could not transfer leadership: the target node is lagging or cannot become the "
+           "leader yet; this node remains the leader";
   }
   const raft::NodeId leader = consensus.leader();
   if (leader == 0) {
@@ -412,7 +417,7 @@ std::optional<std::string> AdminWait::transfer_outcome(Replica& replica) {
   }
   if (then_redirect_) return replica.leadership().redirect(0);
   if (target_ == 0 || leader == target_) return "";
-  return fmt::format("ERR node {} leads now, not node {}", leader, target_);
+  return fmt::format("ERR node {} became the leader instead of node {}", leader, target_);
 }
 
 // --- RAFT.SHARD OFFER, VERIFY, PAUSE ------------------------------------------------------------
@@ -430,9 +435,9 @@ class HandoffPause final : public PendingOperation {
     if (offset && replica.executor().idle()) {
       reply_ = fmt::format(":{}\r\n", *offset);
     } else if (!replica.feed().runs()) {
-      error_ = "TRYAGAIN the change feed has ended";
+      error_ = "TRYAGAIN the replication stream has ended";
     } else if (replica.monotonic_us() >= until_us_) {
-      error_ = "TRYAGAIN the writes in flight were not committed within the pause";
+      error_ = "TRYAGAIN in-flight writes were not committed before the pause ended";
     }
     return !reply_.empty() || !error_.empty();
   }
@@ -450,7 +455,7 @@ class HandoffPause final : public PendingOperation {
 
 BegunAdmin begin_offer(Replica& replica, Args args) {
   if (!replica.executor().is_ready_leader() || !replica.executor().idle())
-    return admin_error("TRYAGAIN this leader has just begun, or is busy");
+    return admin_error("TRYAGAIN the leader was just elected or is busy");
   const ShardCall call = parse_offer(args);
   std::string error = replica.grants().offer(call.shard, call.topology);
   return error.empty() ? BegunAdmin(nullptr) : admin_error(std::move(error));
@@ -458,7 +463,7 @@ BegunAdmin begin_offer(Replica& replica, Args args) {
 
 BegunAdmin verify_grants(Replica& replica, Args args) {
   if (!replica.executor().is_ready_leader() || !replica.executor().idle())
-    return admin_error("TRYAGAIN this leader has just begun, or is busy");
+    return admin_error("TRYAGAIN the leader was just elected or is busy");
   std::string error = replica.grants().obstacle(parse_offer(args).topology);
   return error.empty() ? BegunAdmin(nullptr) : admin_error(std::move(error));
 }
@@ -466,8 +471,8 @@ BegunAdmin verify_grants(Replica& replica, Args args) {
 BegunAdmin begin_handoff_pause(Replica& replica, Args args) {
   // Two shards that import from each other would each wait for the other's pause to end.
   if (replica.state().import().active())
-    return std::unexpected("ERR a shard can't hand slots off while it imports");
-  if (!replica.feed().runs()) return std::unexpected("TRYAGAIN the change feed has ended");
+    return std::unexpected("ERR a shard cannot hand off slots while an import is in progress");
+  if (!replica.feed().runs()) return std::unexpected("TRYAGAIN the replication stream has ended");
   const uint64_t until_us = replica.monotonic_us() + handoff_pause_us(args);
   replica.pause().hold_for_handoff(until_us);
   return std::make_unique<HandoffPause>(until_us);

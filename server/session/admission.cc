@@ -18,11 +18,11 @@ namespace {
 
 constexpr std::string_view kLoadingError = "LOADING Redis is loading the dataset in memory";
 constexpr std::string_view kFilesLostError =
-    "MISCONF files in the data directory of this node were deleted, so writes are refused; do not "
-    "restart it, and run raftkv-cli doctor. The command did not take effect";
+    "MISCONF writes are refused because files were deleted from this node's data directory. Do not "
+    "restart the node; run 'raftkv-cli doctor'. The command did not take effect";
 constexpr std::string_view kImportDiskError =
-    "NOSPACE a node of this shard has too little free disk space to import slots; enlarge its "
-    "disk, and see raftkv-cli doctor";
+    "NOSPACE a node in this shard does not have enough free disk space to import slots; add disk "
+    "space on that node (run 'raftkv-cli doctor' for details)";
 
 // These entries are tiny, and may be needed to deal with a full disk.
 bool may_use_disk_reserve(const CommandSpec& spec) {
@@ -32,8 +32,8 @@ bool may_use_disk_reserve(const CommandSpec& spec) {
 
 std::string request_too_large_error(size_t bytes, size_t limit) {
   return fmt::format(
-      "ERR the command has {} bytes, more than --max_entry_bytes={} allows; send smaller values or "
-      "raise the limit on every node",
+      "ERR the command is {} bytes long, which exceeds --max_entry_bytes={}; send smaller values "
+      "or increase the limit on every node",
       bytes, limit);
 }
 
@@ -300,8 +300,8 @@ bool Admission::is_duplicate(const CommandSpec& spec, Args args) const {
 std::string transient_error(const CommandSpec& spec, std::string_view error) {
   if (spec.wrapped_at == nullptr || is_redirect(error)) return std::string(error);
   return fmt::format(
-      "{} (If an earlier attempt got no reply, it may have been executed: retry with the same "
-      "number)",
+      "{} (an earlier attempt that received no reply may have been executed, so retry with the "
+      "same sequence number)",
       error);
 }
 

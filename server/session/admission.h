@@ -22,8 +22,8 @@ namespace raftkv::server {
 class Replica;
 
 inline constexpr std::string_view kDiskFullError =
-    "MISCONF the disk of this node is full or nearly so; writes are refused until there is room in "
-    "its data directory. The command did not take effect";
+    "MISCONF this node's disk is full or nearly full; writes are refused until disk space is "
+    "freed. The command did not take effect";
 
 // What a command needs of the node, as bits: a transaction needs what any of its commands needs.
 using Needs = uint8_t;

@@ -54,7 +54,7 @@ bool CommandWait::can_resume() {
     case WaitReason::kWritable:
       return executor.may_write() || !replica_.is_leader() || admission.busy();
     case WaitReason::kReadIndex:
-      return ticket_.is_ready(replica_) || now_us >= ticket_.deadline_us() ||
+      return read_index_.is_ready(replica_) || now_us >= read_index_.deadline_us() ||
              executor.is_ready_leader();
     case WaitReason::kAdmin:
     case WaitReason::kSaved:
@@ -76,7 +76,7 @@ bool CommandWait::can_resume() {
 }
 
 uint64_t CommandWait::deadline_us() const {
-  if (reason_ == WaitReason::kReadIndex) return ticket_.deadline_us();
+  if (reason_ == WaitReason::kReadIndex) return read_index_.deadline_us();
   return for_operation() ? operation_->deadline_us() : UINT64_MAX;
 }
 

@@ -10,7 +10,7 @@
 #include "server/command/core/session_commands.h"
 #include "server/replica/observers/turn_waits.h"
 #include "server/session/pending_operation.h"
-#include "server/session/read_ticket.h"
+#include "server/session/read_index_request.h"
 #include "server/session/reply_queue.h"
 
 namespace raftkv::server {
@@ -20,8 +20,8 @@ class Replica;
 class CommandWait final : private Waiter {
  public:
   CommandWait(Replica& replica, const ClientState& client, const ReplyQueue& replies,
-              const ReadTicket& ticket)
-      : replica_(replica), client_(client), replies_(replies), ticket_(ticket) {}
+              const ReadIndexRequest& read_index)
+      : replica_(replica), client_(client), replies_(replies), read_index_(read_index) {}
   CommandWait(const CommandWait&) = delete;
   CommandWait& operator=(const CommandWait&) = delete;
 
@@ -59,7 +59,7 @@ class CommandWait final : private Waiter {
   Replica& replica_;
   const ClientState& client_;
   const ReplyQueue& replies_;
-  const ReadTicket& ticket_;
+  const ReadIndexRequest& read_index_;
   PendingOperation* operation_ = nullptr;  // valid while for_operation()
   WaitReason reason_ = WaitReason::kNone;
 };

@@ -103,10 +103,11 @@ void DataCommands::answer(Item& item, const Outcome& outcome, const CommandSpec&
 Execution DataCommands::run_after_barrier(const CommandSpec& spec, Args args) {
   Replica& replica = context_.replica;
   const uint64_t now_us = replica.monotonic_us();
-  const std::optional<View> view = context_.ticket.request_view(replica, context_.client);
+  const std::optional<View> view = context_.read_index.request_view(replica, context_.client);
   if (!view) {
-    if (now_us < context_.ticket.deadline_us()) return context_.wait.begin(WaitReason::kReadIndex);
-    context_.ticket.stop_awaiting_log_time();
+    if (now_us < context_.read_index.deadline_us())
+      return context_.wait.begin(WaitReason::kReadIndex);
+    context_.read_index.stop_awaiting_log_time();
     return context_.refuse(replica.leadership().redirect(command_slot(spec, args)), &spec);
   }
   if (spec.runs_script()) {
@@ -127,7 +128,7 @@ Execution DataCommands::run_after_barrier(const CommandSpec& spec, Args args) {
         answer(item, outcome, spec, args);
       });
   if (!unsettled) return deferred() ? Execution::kWait : Execution::kDone;
-  context_.ticket.await_log_time(replica, now_us);
+  context_.read_index.await_log_time(replica, now_us);
   return context_.wait.begin(WaitReason::kReadIndex);
 }
 

@@ -120,8 +120,8 @@ Execution Dispatcher::set_shared(const CommandSpec& spec, Args args, Args settin
   if (context_.multi.active()) {
     return context_.refuse(
         config_set_failure(setting[1],
-                           "all nodes have this setting in common: within MULTI, "
-                           "set it in a call of its own"),
+                           "cluster-wide and per-node settings cannot be combined inside MULTI; "
+                           "use a separate CONFIG SET command for this setting"),
         &spec);
   }
   if (!context_.replies.drained()) return context_.wait.begin(WaitReason::kDrained);
@@ -168,8 +168,8 @@ std::optional<Execution> Dispatcher::share_change(const CommandSpec& spec, Args 
 Execution Dispatcher::forward_to_leader(const CommandSpec& spec, Args args) {
   Replica& replica = context_.replica;
   if (!context_.replies.drained()) return context_.wait.begin(WaitReason::kDrained);
-  if (!context_.ticket.request_view(replica, context_.client)) {
-    if (replica.monotonic_us() < context_.ticket.deadline_us())
+  if (!context_.read_index.request_view(replica, context_.client)) {
+    if (replica.monotonic_us() < context_.read_index.deadline_us())
       return context_.wait.begin(WaitReason::kReadIndex);
     return context_.refuse(replica.leadership().redirect(0), &spec);
   }
@@ -183,7 +183,7 @@ std::optional<Execution> Dispatcher::guard_topology(const CommandSpec& spec, Arg
   const ShardState& shard = replica.state().shard();
   // A shard that is joining confirms no login, and must be able to leave.
   bool needs_login = shard.shares_state() && (shard.phase() != ShardPhase::kJoining ||
-                                              spec.operation != StateOperation::kLeaveDeployment);
+                                              spec.operation != StateOperation::kLeaveCluster);
   if (spec.operation == StateOperation::kGrantShards) {
     if (!replica.executor().may_write()) return context_.wait.begin(WaitReason::kWritable);
     const Topology proposed = parse_shard_call(spec.operation, args).topology;
@@ -292,9 +292,9 @@ std::optional<Execution> Dispatcher::await_latest_users(const CommandSpec& spec,
   if (!needs_them || context_.client.login.user_id == acl::kOperatorId) return std::nullopt;
   Replica& replica = context_.replica;
   if (replica.executor().is_ready_leader() ||
-      context_.ticket.request_view(replica, context_.client))
+      context_.read_index.request_view(replica, context_.client))
     return std::nullopt;
-  if (replica.monotonic_us() < context_.ticket.deadline_us())
+  if (replica.monotonic_us() < context_.read_index.deadline_us())
     return context_.wait.begin(WaitReason::kReadIndex);
   return reject({.error = std::string(acl::kUsersOutdated), .spec = &spec}, args);
 }
@@ -312,8 +312,8 @@ bool Dispatcher::login_may_succeed_later(const CommandSpec& spec, Args args) {
 bool Dispatcher::users_may_be_stale() {
   Replica& replica = context_.replica;
   if (replica.executor().is_ready_leader() || replica.consensus().leader() == 0) return false;
-  return !context_.ticket.request_view(replica, context_.client) &&
-         replica.monotonic_us() < context_.ticket.deadline_us();
+  return !context_.read_index.request_view(replica, context_.client) &&
+         replica.monotonic_us() < context_.read_index.deadline_us();
 }
 
 }  // namespace raftkv::server

@@ -14,16 +14,16 @@ namespace {
 
 // In Redis, too, IOERR means that a key may be on both servers.
 constexpr char kMigratedButNotDeletedError[] =
-    "IOERR the target has the keys, but they could not be deleted here. Repeat the command with "
-    "REPLACE";
+    "IOERR the keys were copied to the target, but could not be deleted from the source. Retry the "
+    "command with REPLACE";
 constexpr char kMigratedDeletionUnknownError[] =
-    "UNKNOWN the target has the keys, but their deletion here was not committed in time; it may or "
-    "may not take effect";
+    "UNKNOWN the keys were copied to the target, but their deletion from the source was not "
+    "committed in time; it may or may not take effect";
 
 std::string key_changed_error(std::string_view key) {
   return fmt::format(
-      "IOERR the key '{}' has changed while it was sent, so it was not deleted, and the target has "
-      "its earlier value. Repeat the command with REPLACE",
+      "IOERR the key '{}' was modified during the transfer, so it was not deleted and the target "
+      "has its old value. Retry the command with REPLACE",
       key.substr(0, 128));
 }
 
@@ -60,7 +60,7 @@ KeyMigration::KeyMigration(Replica& replica, Requester& requester, ReplyQueue& r
   login.bulk("SELECT");
   login.bulk(call.database);
   execute([&](Item& item) { dump_keys(item, call); },
-          "CLUSTERDOWN no quorum has confirmed the keys in time; nothing was sent");
+          "CLUSTERDOWN timed out waiting for a quorum to confirm the read; nothing was sent");
   bytes_ += login_.memory() + restore_commands_.memory();
 }
 
@@ -115,7 +115,7 @@ std::string KeyMigration::dump(Item& item, const Key& key, resp::ReplyBuffer& ou
 void KeyMigration::send() {
   target_ = replica_.consensus().ports().connect_to(destination_);
   if (target_ == nullptr) {
-    error_ = "IOERR this node has too many connections for MIGRATE already; nothing was sent";
+    error_ = "IOERR this node has too many open MIGRATE connections; nothing was sent";
     return;
   }
   step_ = Step::kSending;

@@ -16,15 +16,16 @@ LoginWait::LoginWait(const Replica& replica, const ClientState& client)
 bool LoginWait::over(Replica& replica) {
   const acl::Access& access = replica.access();
   if (access.is_revoked(client_)) {
-    error_ = "NOPERM the login of this connection is no longer valid";
+    error_ = "NOPERM this connection's credentials are no longer valid";
   } else if (access.is_confirmed(client_.login.number) ||
              client_.login.user_id == acl::kOperatorId) {
     error_.clear();
     return true;
   } else if (replica.monotonic_us() >= deadline_us_) {
     error_ =
-        "CLUSTERDOWN shard 1 has not confirmed this login, so the shards and their slots can't be "
-        "changed; check that it runs, and that this shard reaches it";
+        "CLUSTERDOWN could not change shards or slot assignments because shard 1 has not confirmed "
+        "this connection's credentials; check that shard 1 is running and reachable from this "
+        "shard";
   }
   return !error_.empty();
 }

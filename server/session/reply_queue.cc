@@ -19,10 +19,10 @@ constexpr std::string_view kWriteOutcomeUnknownError =
     "UNKNOWN leadership was lost while this command was being replicated; it may or may not take "
     "effect";
 constexpr std::string_view kStalledOutcomeUnknownError =
-    "UNKNOWN no quorum has stored this command in time; it may or may not take effect";
+    "UNKNOWN this command was not persisted by a quorum in time; it may or may not take effect";
 // For a client of the standalone port, which can't follow a redirect.
 constexpr std::string_view kLeadershipLostError =
-    "CLUSTERDOWN leadership was lost before this command; it did not take effect";
+    "CLUSTERDOWN leadership was lost before this command was executed; it did not take effect";
 
 }  // namespace
 

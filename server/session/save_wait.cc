@@ -13,8 +13,8 @@ Result<SaveWait> SaveWait::begin(Replica& replica) {
       replica.dataset().snapshots().snapshot_would_stop_writes() &&
       !replica.consensus().ports().disk_full()) {
     return std::unexpected(
-        "ERR a snapshot could leave this node too little disk space for writes; enlarge its disk. "
-        "BGSAVE and redis-cli --rdb take one anyway");
+        "ERR a snapshot could leave too little disk space for writes; add disk space on this node, "
+        "or use BGSAVE or 'redis-cli --rdb' to take a snapshot anyway");
   }
   // If the newest snapshot is up to date, the request takes no new one, but updates LASTSAVE.
   if (status.index >= applied) replica.dataset().request_snapshot();

@@ -13,7 +13,7 @@
 #include "server/replica/execute/item.h"
 #include "server/session/command_wait.h"
 #include "server/session/multi_state.h"
-#include "server/session/read_ticket.h"
+#include "server/session/read_index_request.h"
 #include "server/session/reply_queue.h"
 #include "server/session/request_sink.h"
 
@@ -22,8 +22,8 @@ namespace raftkv::server {
 class Replica;
 
 inline constexpr std::string_view kClientMemoryError =
-    "OOM the command needs more memory than 'maxmemory-clients' allows; send fewer "
-    "arguments, or raise that limit";
+    "OOM the command needs more memory than 'maxmemory-clients' allows; send fewer arguments, or "
+    "increase that limit";
 
 struct SessionContext {
   SessionContext(Replica& its_replica, Host& host, ClientState& state, resp::ReplyBuffer& output,
@@ -32,7 +32,7 @@ struct SessionContext {
         client(state),
         requester{state, host},
         replies(replica, requester, output, owner),
-        wait(replica, client, replies, ticket),
+        wait(replica, client, replies, read_index),
         multi(client) {}
 
   // Call this once for each command, as soon as it does not have to wait any more. `spec` is null
@@ -76,7 +76,7 @@ struct SessionContext {
   ClientState& client;
   Requester requester;
   ReplyQueue replies;
-  ReadTicket ticket;
+  ReadIndexRequest read_index;
   CommandWait wait;
   MultiState multi;
 

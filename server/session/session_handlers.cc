@@ -227,7 +227,8 @@ Execution SessionHandlers::migrate(const CommandSpec& spec, Args args) {
     if (!context_.replica.access().audit().record_migration(context_.client, args,
                                                             context_.replica.monotonic_us())) {
       return context_.refuse(
-          "ERR this user has migrated to too many different targets; try again in a minute", &spec);
+          "ERR this user has run MIGRATE against too many different targets; try again in a minute",
+          &spec);
     }
     context_.begin_session_command(spec);
     migration_ = std::make_unique<KeyMigration>(context_.replica, context_.requester,

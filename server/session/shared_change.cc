@@ -45,7 +45,7 @@ SharedChange::SharedChange(Replica& replica, const ClientState& client, Args arg
 void SharedChange::await_login(Replica& replica) {
   const acl::Access& access = replica.access();
   if (access.is_revoked(client_)) {
-    error_ = "NOPERM the login of this connection is no longer valid";
+    error_ = "NOPERM this connection's credentials are no longer valid";
   } else if (access.is_confirmed(client_.login.number) ||
              client_.login.user_id == acl::kOperatorId) {
     forward({});
@@ -65,8 +65,8 @@ bool SharedChange::over(Replica& replica) {
   // The JOIN may be undone, and then this node knows no other shard.
   if (!replica.state().shard().is_connected()) {
     error_ =
-        "UNKNOWN this node has lost its place among the shards; the change may or may not take "
-        "effect";
+        "UNKNOWN this node is no longer connected to the other shards; the change may or may not "
+        "take effect";
     return true;
   }
   if (id_ == 0) await_login(replica);
@@ -99,17 +99,17 @@ bool SharedChange::over(Replica& replica) {
 
 std::string SharedChange::timeout_error(const Replica& replica) const {
   if (retry_us_) {
-    return "CLUSTERDOWN shard 1 orders the changes of users, functions and cluster-wide settings, "
-           "and is unreachable, has no leader or is busy; try again";
+    return "CLUSTERDOWN shard 1 is unreachable, has no leader or is busy; try again. Changes to "
+           "users, functions and cluster-wide settings must go through shard 1";
   }
   const SharedChanges::Reply* reply = changes_.reply_to(id_);
   if (reply == nullptr) {
-    return "UNKNOWN shard 1, which orders the changes of users, functions and cluster-wide "
-           "settings, has not answered; this one may or may not take effect";
+    return "UNKNOWN shard 1 did not respond; the change may or may not take effect. Changes to "
+           "users, functions and cluster-wide settings must go through shard 1";
   }
   return fmt::format(
-      "UNKNOWN the change is made, but shard {} has not confirmed it, and may lack it until it "
-      "reaches another shard; see raftkv-cli doctor",
+      "UNKNOWN the change was committed, but shard {} has not confirmed it. The change might not "
+      "take effect on that shard until it reconnects to the other shards; run 'raftkv-cli doctor'",
       replica.gossip().shard_without(reply->shared_version));
 }
 
@@ -125,7 +125,7 @@ bool ForwardedWrite::over(Replica& replica) {
   const bool timed_out = replica.monotonic_us() >= timeout_us_;
   if (reply == nullptr) {
     if (timed_out)
-      error_ = "UNKNOWN the leader has not answered; the command may or may not take effect";
+      error_ = "UNKNOWN the leader did not respond; the command may or may not take effect";
     return timed_out;
   }
   if (reply->bytes.starts_with('-')) error_ = error_of(*reply);
@@ -192,23 +192,23 @@ void ForwardedChanges::accept(SharedChanges::Request request) {
   const auto may_be_forwarded =
       request.is_from_follower() ? is_write_for_all_nodes : changes_shared_state;
   if (spec == nullptr || !may_be_forwarded(*spec)) {
-    error = "ERR the node that executes this command does not know it; upgrade all nodes";
+    error = "ERR this command was forwarded to a node that does not support it; upgrade all nodes";
   } else if (!request.is_from_follower() &&
              replica_.state().shard().phase() != ShardPhase::kServing &&
              replica_.state().shard().checks_slots()) {
     // A restored shard 1 would reuse the versions that the others have.
-    error = "CLUSTERDOWN shard 1 does not serve";
+    error = "CLUSTERDOWN shard 1 is not serving requests";
   } else if (sender != nullptr && sender->left) {
-    error = fmt::format("ERR shard {} has left the deployment; send the change to another shard",
+    error = fmt::format("ERR shard {} has left the cluster; send the change to another shard",
                         request.from.shard);
   } else if (replica_.access().password_required() && !request.password_required &&
              request.client.login.user == acl::kDefaultUser) {
     // Each node has its own requirepass and aclfile. One open node must not open the others.
     error =
-        "NOPERM the node that executes this command requires a password, and this node does not; "
-        "give it the same one";
+        "NOPERM this command was forwarded to a node that requires a password, but this node has "
+        "no password; configure the same password on this node";
   } else if (reservation == nullptr && is_full(changes_)) {
-    error = "CLUSTERDOWN too many changes wait";
+    error = "CLUSTERDOWN too many changes are pending";
   }
   if (!error.empty()) return replica_.shared_changes().answer(request, {"-" + error + "\r\n"});
   Change& change = reservation ? *reservation : changes_.emplace_back();
@@ -242,7 +242,7 @@ bool ForwardedChanges::advance(Change& change) {
   if (!change.shared_version || session.state().outstanding != 0) return false;
   std::string bytes = session.output().str();
   // The session of a deleted user ends without a reply.
-  if (bytes.empty()) bytes = "-NOPERM the user of this connection was deleted\r\n";
+  if (bytes.empty()) bytes = "-NOPERM this connection's user was deleted\r\n";
   replica_.shared_changes().answer(change.request, {std::move(bytes), *change.shared_version});
   return true;
 }

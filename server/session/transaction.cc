@@ -129,9 +129,10 @@ Execution Transaction::exec(const CommandSpec& spec, Args args) {
     view = std::unexpected(WaitReason::kIdle);
   }
   if (!view && view.error() == WaitReason::kReadIndex) {
-    if (const std::optional<View> passed = context_.ticket.request_view(replica, context_.client)) {
+    if (const std::optional<View> passed =
+            context_.read_index.request_view(replica, context_.client)) {
       view = *passed;
-    } else if (replica.monotonic_us() >= context_.ticket.deadline_us()) {
+    } else if (replica.monotonic_us() >= context_.read_index.deadline_us()) {
       return fail_exec(replica.leadership().redirect(queued.slot()), spec, args);
     }
   }

@@ -9,6 +9,7 @@
 #include <set>
 
 #include "base/parse_number.h"
+#include "base/shard/topology.h"
 #include "raft/membership.h"
 #include "server/command/cluster/member_context.h"
 #include "server/lua/interpreter.h"
@@ -21,6 +22,10 @@
 namespace raftkv::server {
 
 namespace {
+
+// Leaves room for the "/N" that PeerNetwork appends for shard N.
+constexpr size_t kGivenClusterNameBytesMax = kClusterNameBytesMax - 3;
+static_assert(kShardsMax < 100);
 
 std::vector<std::string_view> split(std::string_view text, char separator) {
   std::vector<std::string_view> parts;
@@ -42,8 +47,9 @@ Result<Member> addresses_from_listen(const Config& config) {
       parse_address(config.unparsed.listen.empty() ? "127.0.0.1:7001" : config.unparsed.listen);
   if (!own) return wrong("--listen: " + own.error().text);
   if (config.unparsed.peer_listen.empty() && own->port > UINT16_MAX - kPeerPortOffset) {
-    return wrong(fmt::format("--listen={}: port + {} is above 65535; give --peer_listen too",
-                             config.unparsed.listen, kPeerPortOffset));
+    return wrong(fmt::format(
+        "--listen={}: the default peer port (port + {}) exceeds 65535; specify --peer_listen",
+        config.unparsed.listen, kPeerPortOffset));
   }
   Address peer{own->host, static_cast<uint16_t>(own->port + kPeerPortOffset)};
   if (!config.unparsed.peer_listen.empty()) {
@@ -61,8 +67,8 @@ Result<Member> addresses_from_cluster(Config& config) {
   const auto self = std::ranges::find(config.members, config.node_id, &Member::id);
   if (self == config.members.end()) {
     return wrong(
-        fmt::format("--node_id={} is not in --cluster; give the id of one of its members, or "
-                    "--join instead of --cluster if it is to be added to a running cluster",
+        fmt::format("--node_id={} is not listed in --cluster; specify the ID of a listed member, "
+                    "or use --join instead of --cluster to add this node to a running cluster",
                     config.node_id));
   }
   Member own = *self;
@@ -84,14 +90,15 @@ Result<Member> addresses_from_cluster(Config& config) {
 std::optional<std::string> join_error(const Config& config) {
   if (!config.join || config.named()) return std::nullopt;
   if (!config.unparsed.cluster.empty()) {
-    return "--join and --cluster exclude each other: the leader tells a new node who the members "
-           "are";
+    return "--join and --cluster are mutually exclusive: a joining node learns the members from "
+           "the leader";
   }
   if (config.unparsed.listen.empty()) {
-    return "--join needs --listen: the address at which clients will reach this node";
+    return "--join requires --listen, the address at which clients will reach this node";
   }
-  if (config.cluster_id.empty()) {
-    return "--join needs --cluster_id: raftkv-cli members list shows the id of a running cluster";
+  if (config.shard_id.empty()) {
+    return "--join requires --shard_id; to find the shard ID of a running cluster, run 'raftkv-cli "
+           "members list'";
   }
   return std::nullopt;
 }
@@ -104,13 +111,14 @@ Result<std::vector<CommandPosition>> parse_skip_command(std::string_view text) {
     CommandPosition& command = commands.emplace_back();
     if (parts.size() != 2 || !parse_number(parts[0], command.index) ||
         !parse_number(parts[1], command.ordinal) || command.index == 0 || command.ordinal == 0) {
-      return wrong(fmt::format(
-          "--skip_command={} is not INDEX:POSITION, two numbers from 1 as a node's log names them",
-          one));
+      return wrong(
+          fmt::format("--skip_command={} is invalid; expected INDEX:POSITION, two positive "
+                      "integers as shown in the node's log",
+                      one));
     }
   }
   if (commands.size() <= kSkippedCommandsMax) return commands;
-  return wrong(fmt::format("--skip_command names {} commands; give {} at most", commands.size(),
+  return wrong(fmt::format("--skip_command lists {} commands; the maximum is {}", commands.size(),
                            kSkippedCommandsMax));
 }
 
@@ -118,7 +126,9 @@ Result<> set_http(Config& config) {
   if (config.unparsed.http_listen == "off") return {};
   if (!config.unparsed.http_listen.empty()) {
     const auto given = parse_address(config.unparsed.http_listen);
-    if (!given) return wrong("--http_listen: " + given.error().text + "; or give off");
+    if (!given)
+      return wrong("--http_listen: " + given.error().text +
+                   "; to disable HTTP, use --http_listen=off");
     config.http_host = given->host;
     config.http_port = given->port;
     config.http_required = true;
@@ -142,10 +152,12 @@ Result<> set_sentinel(Config& config) {
   SentinelOptions& options = config.sentinel;
   if (texts.sentinel_listen.empty()) return {};
   if (config.standalone_host.empty()) {
-    return wrong("--sentinel_listen needs --standalone_listen: that is where it sends clients");
+    return wrong(
+        "--sentinel_listen requires --standalone_listen, the address to which Sentinel clients are "
+        "directed");
   }
   if (options.name.empty() || !std::ranges::all_of(options.name, is_plain_character)) {
-    return wrong("--sentinel_name must be one word without commas, such as mymaster");
+    return wrong("--sentinel_name must be a single word without commas, such as mymaster");
   }
   const auto listen = parse_endpoint_or_default("--sentinel_listen", texts.sentinel_listen, {});
   if (!listen) return wrong(listen.error().text);
@@ -193,7 +205,7 @@ Result<> parse_independent_settings(Config& config) {
     const auto value = parse_setting(spec, text);
     if (!value) return wrong(fmt::format("--{}={}: {}", spec.name, text, value.error().text));
     if (!within_limits(spec, *value)) {
-      return wrong(fmt::format("--{}={} is out of range; give a value {}", spec.name, text,
+      return wrong(fmt::format("--{}={} is out of range; specify a value {}", spec.name, text,
                                limits_text(spec)));
     }
     set_setting(spec, *value, config);
@@ -201,12 +213,17 @@ Result<> parse_independent_settings(Config& config) {
   return {};
 }
 
-std::optional<std::string> cluster_id_error(const std::string& id) {
+std::optional<std::string> shard_id_error(const std::string& id) {
   if (id.empty()) return std::nullopt;
   if (id.size() == 40 && id.find_first_not_of("0123456789abcdef") == std::string::npos) {
     return std::nullopt;
   }
-  return "--cluster_id must be 40 characters 0-9, a-f; only --join needs it";
+  if (id.size() <= 2 && id.find_first_not_of("0123456789") == std::string::npos) {
+    return fmt::format(
+        "--shard_id must be 40 hexadecimal digits; to set the shard number, use --shard={}", id);
+  }
+  return "--shard_id must be 40 hexadecimal digits (0-9, a-f), as shown by 'raftkv-cli members "
+         "list'; it is required only with --join";
 }
 
 // The default of script_memory: an eighth of the usable memory, at most 128 MiB. A script, the
@@ -264,21 +281,17 @@ std::optional<std::string> find_conflict(const Config& config) {
   const raft::Options& raft = config.replica.raft;
   if (raft.election_timeout_us < 3 * raft.heartbeat_us) {
     return fmt::format(
-        "--heartbeat_ms={} is too long for --election_timeout_ms={}, which must be 3 heartbeats at "
-        "least: give a shorter one, or an --election_timeout_ms from {} on",
+        "--heartbeat_ms={} is too high for --election_timeout_ms={}: the timeout must be at least "
+        "3 times the heartbeat interval; decrease --heartbeat_ms, or increase "
+        "--election_timeout_ms to at least {}",
         raft.heartbeat_us / 1000, raft.election_timeout_us / 1000, 3 * raft.heartbeat_us / 1000);
   }
   if (config.replica.read_mode == ReadMode::kLease &&
       config.replica.lease_us > raft.election_timeout_us) {
-    return fmt::format("--lease_ms={} is longer than --election_timeout_ms={}: give at most that",
-                       config.replica.lease_us / 1000, raft.election_timeout_us / 1000);
-  }
-  const ClientOptions& clients = config.clients;
-  if (clients.output_bytes_hard < clients.output_bytes_soft) {
     return fmt::format(
-        "--client_output_hard_bytes={} is less than --client_output_soft_bytes={}: give at least "
-        "that",
-        clients.output_bytes_hard, clients.output_bytes_soft);
+        "--lease_ms={} exceeds --election_timeout_ms={}; decrease --lease_ms or increase "
+        "--election_timeout_ms",
+        config.replica.lease_us / 1000, raft.election_timeout_us / 1000);
   }
   return config.tls.validate();
 }
@@ -291,23 +304,25 @@ Result<std::vector<Member>> parse_cluster(std::string_view text) {
     const std::vector<std::string_view> fields = split(part, '@');
     uint64_t id = 0;
     if (fields.size() != 3 || !parse_number(fields[0], id) || id == 0) {
-      return wrong(fmt::format("'{}' is not id@client_host:port@peer_host:port", part));
+      return wrong(
+          fmt::format("invalid member '{}'; expected id@client_host:port@peer_host:port", part));
     }
     const auto client = parse_address(fields[1]);
     if (!client) return wrong(fmt::format("member {}: {}", id, client.error().text));
     const auto peer = parse_address(fields[2]);
     if (!peer) return wrong(fmt::format("member {}: {}", id, peer.error().text));
-    if (!ids.insert(id).second) return wrong(fmt::format("member {} is named twice", id));
+    if (!ids.insert(id).second) return wrong(fmt::format("member {} is listed twice", id));
     for (const auto& address : {*client, *peer}) {
       if (!addresses.insert(fmt::format("{}:{}", address.host, address.port)).second) {
-        return wrong(fmt::format("{}:{} is given twice; each port serves one purpose of one member",
-                                 address.host, address.port));
+        return wrong(
+            fmt::format("{}:{} is listed twice; every client and peer address must be unique",
+                        address.host, address.port));
       }
     }
     members.push_back({id, client->host, client->port, peer->host, peer->port});
   }
   if (members.size() > raft::Configuration::kVotersMax) {
-    return wrong(fmt::format("{} members are named; give {} at most", members.size(),
+    return wrong(fmt::format("{} members are listed; the maximum is {}", members.size(),
                              raft::Configuration::kVotersMax));
   }
   std::sort(members.begin(), members.end(),
@@ -320,17 +335,17 @@ Result<Config> make_config(GivenSettings given) {
   config.given = std::move(given);
   if (auto set = parse_independent_settings(config); !set) return wrong(set.error().text);
   if (auto conflict = find_conflict(config)) return wrong(*conflict);
-  if (config.data_dir.empty()) return wrong("--data_dir is empty; give a directory");
+  if (config.data_dir.empty()) return wrong("--data_dir is empty; specify a directory");
   if (auto set = set_addresses(config); !set) return wrong(set.error().text);
   if (auto set = set_name(config); !set) return wrong(set.error().text);
   if (auto set = set_sentinel(config); !set) return wrong(set.error().text);
   if (auto set = set_http(config); !set) return wrong(set.error().text);
-  if (auto error = cluster_id_error(config.cluster_id)) return wrong(*error);
-  if (config.cluster_name.size() > kClusterNameBytesMax ||
+  if (auto error = shard_id_error(config.shard_id)) return wrong(*error);
+  if (config.cluster_name.size() > kGivenClusterNameBytesMax ||
       !std::ranges::all_of(config.cluster_name, is_plain_character)) {
     return wrong(
-        fmt::format("--cluster_name must be one word without commas, of at most {} characters",
-                    kClusterNameBytesMax));
+        fmt::format("--cluster_name must be a single word of at most {} characters, without commas",
+                    kGivenClusterNameBytesMax));
   }
   const auto skip_command = parse_skip_command(config.unparsed.skip_command);
   if (!skip_command) return wrong(skip_command.error().text);

@@ -49,7 +49,7 @@ struct Config {
   // the data directory has none; otherwise they are only hints for addresses.
   std::vector<Member> members;
   bool join = false;         // waits to be added to a running group
-  std::string cluster_id;    // 40 hexadecimal characters; empty: not given
+  std::string shard_id;      // 40 hexadecimal characters; empty: not given
   std::string cluster_name;  // empty: none
   std::string node_name;     // empty: none. With a name, `members` is empty
   std::vector<Address> peers;

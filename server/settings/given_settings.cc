@@ -4,7 +4,6 @@
 #include <gflags/gflags.h>
 
 #include <algorithm>
-#include <array>
 #include <optional>
 #include <sstream>
 #include <utility>
@@ -15,8 +14,8 @@
 #include "server/settings/settings_file.h"
 
 DEFINE_string(config, "",
-              "A file with settings, one per line: name = value. The command line has priority. "
-              "Read again at SIGHUP.");
+              "A settings file with one 'name = value' per line. Command-line flags take "
+              "precedence. Reloaded on SIGHUP.");
 
 namespace raftkv::server {
 namespace {
@@ -46,18 +45,28 @@ std::optional<Flag> find_flag(const std::string& name) {
 
 // Suggests a setting or flag instead of a name that does not exist. Some names are those of Redis.
 std::string did_you_mean(std::string_view name, bool also_flags) {
-  constexpr std::array<std::pair<std::string_view, std::string_view>, 4> kElsewhere = {
-      {{"port", "listen, with host:port"},
-       {"bind", "listen, with host:port"},
-       {"dir", "data_dir"},
-       {"flagfile", "config, a file with 'name = value' in each line"}}};
-  for (const auto& [theirs, ours] : kElsewhere) {
-    if (name == theirs) return fmt::format("; did you mean {}?", ours);
+  constexpr std::string_view kPersistent = "it is not needed, because RaftKV always persists data";
+  constexpr std::string_view kReplicated = "to add a replica, see 'raftkv-cli help members add'";
+  constexpr std::pair<std::string_view, std::string_view> kHints[] = {
+      {"port", "did you mean listen (host:port)?"},
+      {"bind", "did you mean listen (host:port)?"},
+      {"dir", "did you mean data_dir?"},
+      {"flagfile", "did you mean config (a file with one 'name = value' per line)?"},
+      {"cluster_id", "did you mean shard_id?"},
+      {"cluster_enabled", "it is not needed, because RaftKV always supports cluster clients"},
+      {"appendonly", kPersistent},
+      {"appendfsync", kPersistent},
+      {"save", kPersistent},
+      {"replicaof", kReplicated},
+      {"slaveof", kReplicated}};
+  for (const auto& [theirs, hint] : kHints) {
+    if (name == theirs) return fmt::format("; {}", hint);
   }
   std::string dashed(name);
   std::ranges::replace(dashed, '_', '-');
   if (std::ranges::count(SharedSettingValues::names(), dashed) != 0) {
-    return fmt::format("; it belongs to the whole cluster: send CONFIG SET {} once", dashed);
+    return fmt::format(
+        "; this is a cluster-wide setting, so change it with 'CONFIG SET {}' instead", dashed);
   }
   std::vector<std::string> names;
   for (const SettingSpec& spec : setting_table()) names.emplace_back(spec.name);
@@ -96,7 +105,9 @@ Option find_option_by_name(std::string name) {
 Result<Option> parse_option(const std::string& argument) {
   if (!argument.starts_with('-')) {
     return wrong(
-        fmt::format("unexpected argument '{}'; every setting is a flag, see --help", argument));
+        fmt::format("unexpected argument '{}'; pass settings as flags, or specify a settings file "
+                    "with --config=FILE (see --help)",
+                    argument));
   }
   const size_t begin = argument.starts_with("--") ? 2 : 1;
   const size_t equals = std::min(argument.find('='), argument.size());
@@ -108,13 +119,12 @@ Result<Option> parse_option(const std::string& argument) {
     negated.value = "false";
     if (negated.is_switch()) return negated;
   }
-  return wrong(
-      fmt::format("there is no flag --{}{}", option.name, did_you_mean(option.name, true)));
+  return wrong(fmt::format("unknown flag --{}{}", option.name, did_you_mean(option.name, true)));
 }
 
 // The headings of --help, each with the first setting below it in the table.
 constexpr std::pair<std::string_view, std::string_view> kHelpHeadings[] = {
-    {"node_id", "The node and its cluster"},
+    {"node_id", "Node and cluster"},
     {"listen", "Ports"},
     {"tls", "TLS for clients"},
     {"cluster_secret_file", "Files"},
@@ -123,8 +133,8 @@ constexpr std::pair<std::string_view, std::string_view> kHelpHeadings[] = {
     {"requirepass_file", "Passwords and users"},
     {"maxmemory", "Memory and clients"},
     {"busy_reply_threshold", "Scripts"},
-    {"slowlog_log_slower_than", "Logging and diagnosis"},
-    {"session_ttl_s", "Sessions of RAFT.ONCE"},
+    {"slowlog_log_slower_than", "Logging and diagnostics"},
+    {"session_ttl_s", "RAFT.ONCE sessions"},
     {"snapshot_log_bytes", "Snapshots"},
     {"digest_interval_s", "Maintenance"}};
 
@@ -169,13 +179,15 @@ Result<> GivenSettings::read_arguments() {
     if (!option) return wrong(option.error().text);
     if (option->setting != nullptr && option->setting->kind == SettingSpec::Kind::kSecret) {
       return wrong(fmt::format(
-          "--{0}: all users of this machine can see command lines; write '{0} = ...' into the file "
-          "that --config names, or use --{0}_file",
+          "--{0} cannot be passed as a flag, because command lines are visible to all users of "
+          "this machine; put '{0} = ...' in the --config file, or use --{0}_file",
           option->name));
     }
     if (!option->value && option->is_switch()) option->value = "true";
     if (!option->value) {
-      if (++i == arguments_.size()) return wrong(fmt::format("--{} needs a value", option->name));
+      if (++i == arguments_.size()) {
+        return wrong(fmt::format("--{} requires a value", option->name));
+      }
       option->value = arguments_[i];
     }
     const auto refused = [&option](std::string_view why) {
@@ -186,7 +198,7 @@ Result<> GivenSettings::read_arguments() {
       if (!value) return refused(value.error().text);
       command_line_[std::string(option->setting->name)] = *option->value;
     } else if (gflags::SetCommandLineOption(option->name.c_str(), option->value->c_str()).empty()) {
-      return refused(fmt::format("give a value of type {}", option->flag->type));
+      return refused(fmt::format("expected a value of type {}", option->flag->type));
     }
   }
   return {};
@@ -202,7 +214,7 @@ Result<> GivenSettings::read_file() {
     const SettingSpec* const spec = find_setting(line.name);
     if (spec == nullptr) {
       return refused(
-          fmt::format("there is no setting '{}'{}", line.name, did_you_mean(line.name, false)));
+          fmt::format("unknown setting '{}'{}", line.name, did_you_mean(line.name, false)));
     }
     const auto value = parse_setting(*spec, line.value);
     if (!value) {
@@ -255,7 +267,7 @@ std::vector<std::string> GivenSettings::changed_since(const GivenSettings& befor
 }
 
 std::string GivenSettings::help() {
-  std::string text = "Flags that are not settings:\n";
+  std::string text = "Command-line-only flags:\n";
   std::vector<Flag> flags;
   gflags::GetAllFlags(&flags);
   for (const Flag& flag : flags) {

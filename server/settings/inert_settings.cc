@@ -20,7 +20,8 @@ struct InertSettingSpec {
   int64_t min;
   int64_t max;
   int64_t default_value;
-  std::string_view why_inert = "All nodes use the default, because replicas must agree.";
+  std::string_view why_inert =
+      "All nodes use the default, because replicas must behave identically.";
 };
 
 constexpr int64_t kNoUpperLimit = std::numeric_limits<int64_t>::max();
@@ -28,7 +29,7 @@ constexpr int64_t kLowest = std::numeric_limits<int32_t>::min();
 constexpr int64_t kHighest = std::numeric_limits<int32_t>::max();
 
 constexpr std::string_view kNoLazyFree =
-    "Large values are always freed in slices between commands.";
+    "Large values are always freed incrementally between commands.";
 
 constexpr InertSettingSpec kInertSettingSpecs[] = {
     {"hash-max-listpack-entries", "hash-max-ziplist-entries", InertValueKind::kNone, 0,
@@ -49,14 +50,14 @@ constexpr InertSettingSpec kInertSettingSpecs[] = {
     {"zset-max-listpack-value", "zset-max-ziplist-value", InertValueKind::kBytes, 0, kNoUpperLimit,
      64},
     {"hz", "", InertValueKind::kNone, 0, kHighest, 10,
-     "Keys expire and timeouts end when they are due."},
+     "Key expiry and timeouts are processed when they are due."},
     {"lazyfree-lazy-eviction", "", InertValueKind::kSwitch, 0, 1, 0, kNoLazyFree},
     {"lazyfree-lazy-expire", "", InertValueKind::kSwitch, 0, 1, 0, kNoLazyFree},
     {"lazyfree-lazy-server-del", "", InertValueKind::kSwitch, 0, 1, 0, kNoLazyFree},
     {"lazyfree-lazy-user-del", "", InertValueKind::kSwitch, 0, 1, 0, kNoLazyFree},
     {"lazyfree-lazy-user-flush", "", InertValueKind::kSwitch, 0, 1, 0, kNoLazyFree},
     {"stop-writes-on-bgsave-error", "", InertValueKind::kSwitch, 0, 1, 1,
-     "Writes are durable in the log, even while snapshots fail."},
+     "The log keeps writes durable even if snapshots fail."},
 };
 
 const InertSettingSpec* find(std::string_view name) {

@@ -20,30 +20,32 @@ Result<> set_peers(Config& config) {
     const auto peer = parse_address(text);
     if (!peer) return wrong("--peers: " + peer.error().text);
     if (std::ranges::count(config.peers, *peer) != 0) {
-      return wrong(fmt::format("--peers has {} twice", text));
+      return wrong(fmt::format("--peers lists {} twice", text));
     }
     config.peers.push_back(*peer);
   }
   if (!config.peers.empty() && config.peers.size() <= kPeersMax) return {};
-  return wrong(
-      fmt::format("--node_name needs --peers: the peer addresses of 1 to {} nodes", kPeersMax));
+  return wrong(fmt::format(
+      "--node_name requires --peers, which must list the peer addresses of 1 to {} nodes",
+      kPeersMax));
 }
 
 Result<> set_announced(Config& config) {
-  if (config.unparsed.listen.empty()) return wrong("--node_name needs --listen");
+  if (config.unparsed.listen.empty()) return wrong("--node_name requires --listen");
   if (const std::string& host = config.unparsed.announce; !host.empty()) {
     // Only an IPv6 address has colons, and it has two at least.
     const auto parsed = parse_address(host + ":1");
     if (!parsed || std::ranges::count(host, ':') == 1) {
-      return wrong(
-          fmt::format("--announce={} is not a host name or an address without a port", host));
+      return wrong(fmt::format(
+          "--announce={} is invalid; expected a host name or IP address without a port", host));
     }
     config.announced.client_host = config.announced.peer_host = parsed->host;
   }
   const std::string conflict = address_conflict({}, config.announced);
   if (conflict.empty()) return {};
-  return wrong(
-      fmt::format("--listen: {}; --announce gives the host that others connect to", conflict));
+  return wrong(fmt::format(
+      "--listen: {}; use --announce to specify the host that clients and other nodes connect to",
+      conflict));
 }
 
 }  // namespace
@@ -55,19 +57,20 @@ Result<> set_name(Config& config) {
   if (!config.named()) {
     if (config.no_promote) {
       return wrong(
-          "--no_promote needs --node_name; with --join, use raftkv-cli members add --no_promote");
+          "--no_promote requires --node_name; if you are using --join, run 'raftkv-cli members add "
+          "--no_promote' instead");
     }
     if (texts.peers.empty() && texts.announce.empty() && config.bootstrap.empty()) return {};
-    return wrong("--peers, --announce and --bootstrap need --node_name");
+    return wrong("--peers, --announce and --bootstrap require --node_name");
   }
   if (!is_node_name(config.node_name)) {
-    return wrong(fmt::format("--node_name must be 1 to {} letters, digits, '.', '-' or '_'",
+    return wrong(fmt::format("--node_name must consist of 1 to {} letters, digits, '.', '-' or '_'",
                              kNodeNameBytesMax));
   }
-  if (config.join || config.node_id != 1 || !texts.cluster.empty() || !config.cluster_id.empty()) {
+  if (config.join || config.node_id != 1 || !texts.cluster.empty() || !config.shard_id.empty()) {
     return wrong(
-        "--node_name excludes --node_id, --cluster, --join and --cluster_id: the node learns these "
-        "from --peers");
+        "--node_name cannot be combined with --node_id, --cluster, --join or --shard_id: the node "
+        "gets these values from its peers");
   }
   uint64_t deadline_s = 0;
   if (!config.bootstrap.empty() && !config.bootstrap.starts_with('/') &&
@@ -87,9 +90,9 @@ Result<> set_name(Config& config) {
 std::string why_bootstrap_is_denied(const std::string& bootstrap, uint64_t now_s) {
   if (bootstrap.empty()) return "--bootstrap is not set";
   if (uint64_t deadline_s = 0; parse_number(bootstrap, deadline_s)) {
-    return now_s < deadline_s ? "" : "the time in --bootstrap has passed";
+    return now_s < deadline_s ? "" : "the --bootstrap deadline has passed";
   }
-  return ::access(bootstrap.c_str(), F_OK) == 0 ? "" : "the file in --bootstrap does not exist";
+  return ::access(bootstrap.c_str(), F_OK) == 0 ? "" : "the --bootstrap file does not exist";
 }
 
 void delete_bootstrap_file(const std::string& bootstrap) {

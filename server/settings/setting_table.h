@@ -78,7 +78,7 @@ std::span<const SettingSpec> setting_table();
 // Finds a setting by its name. Null if there is none.
 const SettingSpec* find_setting(std::string_view name);
 
-// Parses `text`. The error says what is allowed: "give true or false".
+// Parses `text`. The error says what is allowed: "expected true or false".
 Result<SettingValue> parse_setting(const SettingSpec& spec, std::string_view text);
 bool within_limits(const SettingSpec& spec, const SettingValue& value);
 std::string limits_text(const SettingSpec& spec);   // "from 1 to 10, or 0"

@@ -94,28 +94,28 @@ std::optional<uint64_t> parse_number_value(const SettingSpec& spec, std::string_
 std::string allowed_values_text(const SettingSpec& spec) {
   switch (spec.kind) {
     case Kind::kNumber:
-      return "give a number " + limits_text(spec);
+      return "expected an integer " + limits_text(spec);
     case Kind::kOctal:
-      return "give octal digits, such as 770";
+      return "expected octal digits, such as 770";
     case Kind::kBytes:
-      return "give bytes, such as 1000000 or 64MiB";
+      return "expected a size in bytes, such as 1000000 or 64MiB";
     case Kind::kMemory:
-      return "give bytes (512mb, 4gb), 1% to 100%, or 0";
+      return "expected a size (512mb, 4gb), a percentage (1% to 100%), or 0";
     case Kind::kSwitch:
-      return "give true or false";
+      return "expected true or false";
     case Kind::kChoice:
-      return "give one of: " + choices_text(spec);
+      return "expected one of: " + choices_text(spec);
     case Kind::kSecret:
-      return "give a password without blanks and quotes, or write it into a file and name that in "
-             "requirepass_file";
+      return "the password must not contain spaces or quotes; to use such a password, put it in a "
+             "file and set requirepass_file";
     case Kind::kPercentiles:
-      return fmt::format("give up to {} numbers from 0 to 100, such as 50 99 99.9",
+      return fmt::format("expected up to {} numbers from 0 to 100, such as 50 99 99.9",
                          kPercentilesMax);
     case Kind::kText:
     case Kind::kOutputLimits:
       break;
   }
-  return "give a text";
+  return "expected a string";
 }
 
 std::string with_unit(const SettingSpec& spec, uint64_t value) {

@@ -29,8 +29,8 @@ Result<> rewrite_settings_file(const std::string& path,
     const auto read = settings_text::parse_line(fmt::format("{} = {}", name, value));
     if (read && read->value == value && !value.contains('\n') && value.size() <= PATH_MAX) continue;
     return std::unexpected(
-        fmt::format("the file can't hold the value of {}: it is too long, or has a line break, a "
-                    "blank before '#' or a blank at an end",
+        fmt::format("cannot save the value of {}: the value is too long, contains a line break, "
+                    "starts or ends with whitespace, or has whitespace before a '#'",
                     name));
   }
   const auto before = RAFTKV_TRY(read_text(path));

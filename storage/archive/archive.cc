@@ -21,7 +21,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr size_t kClusterIdDigits = 40;
+constexpr size_t kShardIdDigits = 40;
 // More than a full segment and the largest entry. A larger file is not ours, and is not loaded.
 constexpr uint64_t kSegmentFileBytesMax = uint64_t{2} << 30;
 
@@ -30,51 +30,52 @@ constexpr size_t kFolderTimeChars = std::string_view("20261226T140211Z-").size()
 constexpr size_t kSnapshotStartBytes = 4 * kPartPieceBytes;
 constexpr std::string_view kStartSuffix = ".start";
 
-// The cluster id in the name of an archive's folder; empty for any other name.
-std::string cluster_of_folder(std::string_view name) {
-  const bool fits = name.size() == kFolderTimeChars + kClusterIdDigits &&
+// The shard ID in the name of an archive's folder; empty for any other name.
+std::string shard_id_of_folder(std::string_view name) {
+  const bool fits = name.size() == kFolderTimeChars + kShardIdDigits &&
                     name.substr(0, kFolderTimeChars).ends_with("Z-");
   return fits ? std::string(name.substr(kFolderTimeChars)) : "";
 }
 
-Result<std::string> cluster_of_archive(const std::string& directory) {
+Result<std::string> shard_id_of_archive(const std::string& directory) {
   const std::string path = fmt::format("{}/{}", directory, kArchiveFile);
   std::ifstream file(path);
   if (!file) return file_operation_error("read", path);
-  std::string line(kArchiveTitle.size() + kClusterIdDigits + 1, '\0');
+  std::string line(kArchiveTitle.size() + kShardIdDigits + 1, '\0');
   file.read(line.data(), static_cast<std::streamsize>(line.size()));
   if (line.starts_with("raftkv-archive 1 ")) {  // commands in its log had other effects
-    return make_error(
-        ErrorCode::kUnsupportedFormat,
-        directory +
-            " was written by a build from before the first release. Run raftkv-cli restore of that "
-            "build, and begin a new cluster with --import_rdb; give its backups a new directory");
+    return make_error(ErrorCode::kUnsupportedFormat,
+                      directory +
+                          " was written by a pre-release build. Restore it by running 'raftkv-cli "
+                          "restore' from that build, create a new cluster with --import_rdb, and "
+                          "back up the new cluster to a different directory");
   }
   if (!line.starts_with(kArchiveTitle) || !line.ends_with('\n')) {
-    return make_error(ErrorCode::kCorruption, path + " is damaged, or of a newer release");
+    return make_error(ErrorCode::kCorruption,
+                      path + " is corrupt, or was written by a newer release");
   }
-  return line.substr(kArchiveTitle.size(), kClusterIdDigits);
+  return line.substr(kArchiveTitle.size(), kShardIdDigits);
 }
 
 std::unexpected<Error> unusable_file_error(const std::string& path, const Error& error) {
-  return make_error(error.code, fmt::format("{} can't be used: {}", path, error.text));
+  return make_error(error.code, fmt::format("could not use {}: {}", path, error.text));
 }
 
 }  // namespace
 
-std::string archive_marker(std::string_view cluster_id) {
-  return fmt::format("{}{}\n", kArchiveTitle, cluster_id);
+std::string archive_marker(std::string_view shard_id) {
+  return fmt::format("{}{}\n", kArchiveTitle, shard_id);
 }
 
-std::string archive_folder_name(int64_t first_unix_s, std::string_view cluster_id) {
-  return fmt::format("{:%Y%m%dT%H%M%S}Z-{}", fmt::gmtime(first_unix_s), cluster_id);
+std::string archive_folder_name(int64_t first_unix_s, std::string_view shard_id) {
+  return fmt::format("{:%Y%m%dT%H%M%S}Z-{}", fmt::gmtime(first_unix_s), shard_id);
 }
 
 std::vector<std::string> archive_folders(std::span<const StoredFile> listing) {
   std::vector<std::string> names;
   for (const StoredFile& file : listing) {
     const std::string name = file.name.substr(0, file.name.size() - 1);
-    if (file.name.ends_with('/') && !cluster_of_folder(name).empty()) names.push_back(name);
+    if (file.name.ends_with('/') && !shard_id_of_folder(name).empty()) names.push_back(name);
   }
   return names;
 }
@@ -139,7 +140,7 @@ bool ArchiveFiles::exists(const std::string& path) const {
 Result<std::string> ArchiveFiles::read(const std::string& path) const {
   auto file = RAFTKV_TRY(RdbFile::open(path));
   if (file.remaining() > kSegmentFileBytesMax) {
-    return make_error(ErrorCode::kCorruption, "it is too large");
+    return make_error(ErrorCode::kCorruption, "the file is too large");
   }
   std::string bytes(file.remaining().value_or(0), '\0');
   for (size_t done = 0; done < bytes.size();) {
@@ -166,19 +167,19 @@ Result<SnapshotHeader> ArchiveFiles::read_header(const std::string& path) const 
 }
 
 Result<SnapshotHeader> ArchiveFiles::verify(const ArchivedSnapshot& snapshot,
-                                            std::string_view cluster_id) const {
-  return verify_archived(snapshot, cluster_id);
+                                            std::string_view shard_id) const {
+  return verify_archived(snapshot, shard_id);
 }
 
 bool is_archive(const Location& location, std::span<const StoredFile> listing) {
   return std::ranges::count(listing, kArchiveFile, &StoredFile::name) != 0 ||
-         (!listing.empty() && !cluster_of_folder(location.name()).empty());
+         (!listing.empty() && !shard_id_of_folder(location.name()).empty());
 }
 
-Archive archive_of(std::shared_ptr<const ArchiveFiles> files, std::string cluster_id,
+Archive archive_of(std::shared_ptr<const ArchiveFiles> files, std::string shard_id,
                    std::span<const StoredFile> listing) {
   const std::string directory = files->directory();
-  Archive archive{std::move(files), std::move(cluster_id)};
+  Archive archive{std::move(files), std::move(shard_id)};
   for (const StoredFile& file : listing) {
     if (SnapshotId id; parse_snapshot_name(file.name, id)) {
       archive.snapshots.push_back({id, directory + "/" + file.name});
@@ -200,19 +201,19 @@ Result<std::vector<ArchivedSnapshot>> list_snapshots(const std::string& path) {
 Result<Archive> read_archive(const std::shared_ptr<const ArchiveFiles>& files,
                              std::span<const StoredFile> listing) {
   // The name of the folder comes first: no restore should fail for the marker alone.
-  Archive archive = archive_of(files, cluster_of_folder(files->location().name()), listing);
+  Archive archive = archive_of(files, shard_id_of_folder(files->location().name()), listing);
   std::vector<std::string> paths;
-  if (archive.cluster_id.empty()) {
+  if (archive.shard_id.empty()) {
     paths.push_back(fmt::format("{}/{}", files->directory(), kArchiveFile));
   }
   for (const Segment& segment : archive.segments) {
     if (segment.open) paths.push_back(segment.path);
   }
   RAFTKV_TRY(files->fetch(paths));
-  if (archive.cluster_id.empty()) {
-    auto id = cluster_of_archive(files->directory());
+  if (archive.shard_id.empty()) {
+    auto id = shard_id_of_archive(files->directory());
     if (!id) return make_error(id.error().code, files->with_stored_names(id.error().text));
-    archive.cluster_id = *std::move(id);
+    archive.shard_id = *std::move(id);
   }
   for (Segment& segment : archive.segments) {
     if (!segment.open) continue;
@@ -243,9 +244,9 @@ Result<> read_archived_segment(const Archive& archive, const Segment& segment,
       if (closed.first == segment.first) bytes = files.read(closed.path);
     }
   }
-  if (bytes) return read_segment(segment, *bytes, archive.cluster_id, visit);
+  if (bytes) return read_segment(segment, *bytes, archive.shard_id, visit);
   return make_error(bytes.error().code,
-                    fmt::format("{} can't be read: {}", segment.path, bytes.error().text));
+                    fmt::format("could not read {}: {}", segment.path, bytes.error().text));
 }
 
 Result<SnapshotHeader> read_snapshot_header(const std::string& path) {
@@ -267,9 +268,9 @@ Result<SnapshotHeader> read_snapshot_header(const std::string& path) {
 }
 
 Result<SnapshotHeader> verify_archived(const ArchivedSnapshot& snapshot,
-                                       std::string_view cluster_id) {
+                                       std::string_view shard_id) {
   const auto file = RAFTKV_TRY(open_snapshot_file(snapshot.path));
-  auto header = verify_snapshot(*file, snapshot.id, cluster_id);
+  auto header = verify_snapshot(*file, snapshot.id, shard_id);
   if (!header) return unusable_file_error(snapshot.path, header.error());
   return header;
 }

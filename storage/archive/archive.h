@@ -1,4 +1,4 @@
-// An archive is a folder with snapshots and log segments of one cluster. With it, the state at any
+// An archive is a folder with snapshots and log segments of one shard. With it, the state at any
 // index that it covers can be restored (docs/reference/archive-format.md). These functions only
 // read, even while an ArchiveWriter works. Errors name the file and say why.
 #pragma once
@@ -18,7 +18,7 @@
 
 namespace raftkv::storage {
 
-// The marker file that makes a directory an archive, and the text in it before the cluster id.
+// The marker file that makes a directory an archive, and the text in it before the shard ID.
 inline constexpr std::string_view kArchiveFile = "ARCHIVE";
 inline constexpr std::string_view kArchiveTitle = "raftkv-archive 2 ";
 // Ends the name of a file that is set aside.
@@ -69,7 +69,7 @@ class ArchiveFiles {
   virtual Result<SnapshotHeader> read_header(const std::string& path) const;
   // verify_archived().
   virtual Result<SnapshotHeader> verify(const ArchivedSnapshot& snapshot,
-                                        std::string_view cluster_id) const;
+                                        std::string_view shard_id) const;
 
  protected:
   explicit ArchiveFiles(Location location, std::unique_ptr<ScratchDirectory> scratch = nullptr)
@@ -84,23 +84,23 @@ class ArchiveFiles {
 
 struct Archive {
   std::shared_ptr<const ArchiveFiles> files;
-  std::string cluster_id;
+  std::string shard_id;
   std::vector<ArchivedSnapshot> snapshots{};  // ascending by index
   std::vector<Segment> segments{};            // ascending
 };
 
-// The folder of a cluster's archive in a backup location: "20261226T140211Z-" and the cluster id.
-// The time is that of the cluster's first backup. It tells clusters apart that were given one id.
-std::string archive_folder_name(int64_t first_unix_s, std::string_view cluster_id);
+// The folder of a shard's archive in a backup location: "20261226T140211Z-" and the shard ID.
+// The time is that of the shard's first backup. It distinguishes Raft groups that have the same ID.
+std::string archive_folder_name(int64_t first_unix_s, std::string_view shard_id);
 // The folders with such names, the oldest first.
 std::vector<std::string> archive_folders(std::span<const StoredFile> listing);
 
-std::string archive_marker(std::string_view cluster_id);
+std::string archive_marker(std::string_view shard_id);
 
 // `listing` is that of `location`.
 bool is_archive(const Location& location, std::span<const StoredFile> listing);
 // Goes only by the names: `last` of an open segment is kReadToEndOfFile.
-Archive archive_of(std::shared_ptr<const ArchiveFiles> files, std::string cluster_id,
+Archive archive_of(std::shared_ptr<const ArchiveFiles> files, std::string shard_id,
                    std::span<const StoredFile> listing);
 // Also reads the marker and the open segments.
 [[nodiscard]] Result<Archive> read_archive(const std::shared_ptr<const ArchiveFiles>& files,
@@ -117,8 +117,8 @@ Archive archive_of(std::shared_ptr<const ArchiveFiles> files, std::string cluste
 // Reads only the beginning of the file, so it does not notice all damage.
 [[nodiscard]] Result<SnapshotHeader> read_snapshot_header(const std::string& path);
 // Reads the whole file, and verifies its checksum, its index and term, and that it belongs to
-// `cluster_id` (empty: to any cluster).
+// `shard_id` (empty: to any shard).
 [[nodiscard]] Result<SnapshotHeader> verify_archived(const ArchivedSnapshot& snapshot,
-                                                     std::string_view cluster_id);
+                                                     std::string_view shard_id);
 
 }  // namespace raftkv::storage

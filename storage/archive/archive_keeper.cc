@@ -61,7 +61,7 @@ bool ArchiveKeeper::is_due(const KnownFile& file) const {
 void ArchiveKeeper::update_archive() {
   std::vector<StoredFile> names;
   for (const auto& [name, file] : known_) names.push_back({name, file.size, ""});
-  archive_ = archive_of(archive_.files, archive_.cluster_id, names);
+  archive_ = archive_of(archive_.files, archive_.shard_id, names);
 }
 
 // Fails only in an outage. A file that can't be downloaded is then missing, and so is not used.
@@ -104,7 +104,7 @@ Result<Chain> ArchiveKeeper::check(raft::Index written) {
 Result<> ArchiveKeeper::check_marker() {
   const std::string path = fmt::format("{}/{}", archive_.files->directory(), kArchiveFile);
   if (!is_due(known(path))) return {};
-  const std::string marker = archive_marker(archive_.cluster_id);
+  const std::string marker = archive_marker(archive_.shard_id);
   std::string content;
   if (known(path).size == marker.size()) {
     RAFTKV_TRY(fetch({&path, 1}));
@@ -198,7 +198,7 @@ std::optional<uint64_t> ArchiveKeeper::time_of(const ArchivedSnapshot& snapshot)
 
 Result<> ArchiveKeeper::read(const ArchivedSnapshot& snapshot) {
   RAFTKV_TRY(fetch({&snapshot.path, 1}));
-  const auto header = archive_.files->verify(snapshot, archive_.cluster_id);
+  const auto header = archive_.files->verify(snapshot, archive_.shard_id);
   archive_.files->release();
   KnownFile& file = known(snapshot.path);
   file.read_at = options_.now();
@@ -256,7 +256,7 @@ void ArchiveKeeper::set_aside(const std::string& path, const Error& error,
     const std::string to = usable ? std::move(intact_name) : name + std::string(kDamagedSuffix);
     if (!usable) file.end = {};
     const auto renamed = archive_.files->rename(name, to);
-    text += renamed ? "; it is now " + to : "; " + renamed.error().text;
+    text += renamed ? "; renamed to " + to : "; " + renamed.error().text;
     if (renamed) {
       file.failed_reads = 0;
       known_[to] = file;

@@ -64,8 +64,8 @@ class ArchiveKeeper {
     std::chrono::milliseconds time_for_older_files{0};
   };
 
-  ArchiveKeeper(std::shared_ptr<const ArchiveFiles> files, std::string cluster_id, Options options)
-      : archive_{std::move(files), std::move(cluster_id)}, options_(std::move(options)) {}
+  ArchiveKeeper(std::shared_ptr<const ArchiveFiles> files, std::string shard_id, Options options)
+      : archive_{std::move(files), std::move(shard_id)}, options_(std::move(options)) {}
 
   // Replaces what is known about which files exist.
   void set_listing(std::vector<StoredFile> listing);

@@ -67,12 +67,12 @@ Result<> rewrite_and_sync(const std::string& path) {
 
 }  // namespace
 
-Result<ArchiveWriter> ArchiveWriter::open(const std::string& path, const std::string& cluster_id) {
+Result<ArchiveWriter> ArchiveWriter::open(const std::string& path, const std::string& shard_id) {
   auto lock = RAFTKV_TRY(lock_archive(path));
   if (std::error_code ignored; !fs::exists(fs::path(path) / kArchiveFile, ignored)) {
-    RAFTKV_TRY(Location::directory(path).write(kArchiveFile, archive_marker(cluster_id)));
+    RAFTKV_TRY(Location::directory(path).write(kArchiveFile, archive_marker(shard_id)));
   }
-  ArchiveWriter writer(path, cluster_id, std::move(lock));
+  ArchiveWriter writer(path, shard_id, std::move(lock));
   remove_incoming(path, fs::path(writer.incoming_path()).filename());
   RAFTKV_TRY(writer.close_abandoned_segments());
   return writer;
@@ -119,7 +119,7 @@ Result<> ArchiveWriter::begin_segment(raft::Index first) {
   if (!file_.valid()) return file_operation_error("create", path);
   segment_ = {.first = first, .last = first - 1, .open = true, .path = path};
   file_bytes_ = 0;
-  RAFTKV_TRY(write(segment_header(cluster_id_)));
+  RAFTKV_TRY(write(segment_header(shard_id_)));
   return sync_directory(path_);
 }
 

@@ -41,10 +41,10 @@ class ArchiveWriter final : public ArchiveOutput {
   // A segment is closed when it has this size.
   static constexpr uint64_t kSegmentBytes = uint64_t{64} << 20;
 
-  // Makes the directory if it is missing; the caller knows that it belongs to this cluster. Fails
+  // Makes the directory if it is missing; the caller knows that it belongs to this shard. Fails
   // if it has another writer. Closes the segment that the last writer has left open.
   [[nodiscard]] static Result<ArchiveWriter> open(const std::string& path,
-                                                  const std::string& cluster_id);
+                                                  const std::string& shard_id);
 
   Result<> append(std::string_view records, raft::Index first, raft::Index last) override;
   Result<> sync() override;
@@ -53,8 +53,8 @@ class ArchiveWriter final : public ArchiveOutput {
   Result<ArchivedSnapshot> add_snapshot() const override;
 
  private:
-  ArchiveWriter(std::string path, std::string cluster_id, Descriptor lock)
-      : path_(std::move(path)), cluster_id_(std::move(cluster_id)), lock_(std::move(lock)) {}
+  ArchiveWriter(std::string path, std::string shard_id, Descriptor lock)
+      : path_(std::move(path)), shard_id_(std::move(shard_id)), lock_(std::move(lock)) {}
 
   Result<> close_abandoned_segments() const;
   Result<> begin_segment(raft::Index first);
@@ -62,7 +62,7 @@ class ArchiveWriter final : public ArchiveOutput {
   Result<> write(std::string_view bytes);
 
   std::string path_;
-  std::string cluster_id_;
+  std::string shard_id_;
   Descriptor lock_;
   Segment segment_;
   Descriptor file_;  // of segment_, while that is open

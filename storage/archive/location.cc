@@ -116,8 +116,8 @@ Result<Location> Location::parse(const std::string& given) {
   const std::string name = text.substr(0, std::min(end, text.find(',')));
   if (end == std::string::npos || text.substr(end).starts_with("://") || text.starts_with('-')) {
     return make_error(ErrorCode::kRefused,
-                      fmt::format("'{}' is not a location: give a directory, s3://bucket/path, or "
-                                  "remote:path with a remote of rclone",
+                      fmt::format("invalid location '{}': specify a directory, s3://bucket/path, "
+                                  "or remote:path for an rclone remote",
                                   name));
   }
   return Location(name + text.substr(end), text.substr(0, end + 1), text.substr(end + 1));
@@ -157,10 +157,11 @@ Result<std::string> Location::rclone(std::string_view verb, std::vector<std::str
                                         .input = input}));
   if (result.exit_code == 0) return std::move(result.output);
   if (result.exit_code == ProgramResult::kNotStarted) {
-    return make_error(ErrorCode::kRefused,
-                      text_ +
-                          " needs the program rclone in PATH: apt install rclone. For a "
-                          "directory with ':' in its name, begin with ./");
+    return make_error(
+        ErrorCode::kRefused,
+        text_ +
+            " is a remote location, so rclone must be installed and in PATH (apt install rclone). "
+            "If you meant a directory with ':' in its name, prefix it with ./");
   }
   const bool is_lost = result.exit_code == kRcloneDirectoryNotFound ||
                        (verb == "read" && reports_damage(result.errors, remote_ != kS3Remote));
@@ -171,7 +172,7 @@ Result<std::string> Location::rclone(std::string_view verb, std::vector<std::str
   }
   if (why.empty()) why = fmt::format("exit code {}", result.exit_code);
   return make_error(is_lost ? ErrorCode::kCorruption : ErrorCode::kIo,
-                    fmt::format("cannot {} {}: rclone: {}", verb, text_, why));
+                    fmt::format("could not {} {}: rclone: {}", verb, text_, why));
 }
 
 Result<> Location::check_program() const {

@@ -79,14 +79,14 @@ Result<raft::Entry> consume_archive_record(std::string_view& bytes, raft::Index 
   const auto wrong = [index](std::string_view what, ErrorCode code = ErrorCode::kCorruption) {
     return make_error(code, fmt::format("entry {} {}", index, what));
   };
-  if (!has_whole_record(bytes)) return wrong("is cut off");
+  if (!has_whole_record(bytes)) return wrong("is truncated");
   RecordHeader header;
   std::memcpy(&header, bytes.data(), sizeof header);
   const std::string_view record = bytes.substr(0, sizeof header + header.payload_bytes);
-  if (record_checksum(record) != header.checksum) return wrong("has a wrong checksum");
+  if (record_checksum(record) != header.checksum) return wrong("has an invalid checksum");
   if (header.index != index) return wrong("is missing");
   if (header.kind > static_cast<uint32_t>(raft::EntryKind::kInternal)) {
-    return wrong("is of a kind that only a newer release knows", ErrorCode::kUnsupportedFormat);
+    return wrong("has a type that requires a newer release", ErrorCode::kUnsupportedFormat);
   }
   bytes.remove_prefix(record.size());
   raft::Entry entry{.term = header.term,
@@ -100,24 +100,26 @@ Result<raft::Entry> consume_archive_record(std::string_view& bytes, raft::Index 
   return entry;
 }
 
-std::string segment_header(std::string_view cluster_id) {
-  return fmt::format("{}{}\n", kSegmentTitle, cluster_id);
+std::string segment_header(std::string_view shard_id) {
+  return fmt::format("{}{}\n", kSegmentTitle, shard_id);
 }
 
-Result<> read_segment(const Segment& segment, std::string_view bytes, std::string_view cluster_id,
+Result<> read_segment(const Segment& segment, std::string_view bytes, std::string_view shard_id,
                       const VisitEntry& visit) {
   const std::string& path = segment.path;
   const raft::Index last = segment.last;
-  const std::string header = segment_header(cluster_id);
+  const std::string header = segment_header(shard_id);
   if (last == kReadToEndOfFile && header.starts_with(bytes)) return {};
   if (!bytes.starts_with(header)) {
     const bool foreign = bytes.starts_with(kSegmentTitle) && bytes.size() >= header.size();
     if (foreign) {
-      return make_error(ErrorCode::kRefused,
-                        fmt::format("{} is not of the cluster {}", path, cluster_id));
+      return make_error(
+          ErrorCode::kRefused,
+          fmt::format("{} belongs to a different cluster or shard (expected shard ID {})", path,
+                      shard_id));
     }
     return make_error(ErrorCode::kCorruption,
-                      fmt::format("{} is damaged, or of a newer release", path));
+                      fmt::format("{} is corrupt, or was written by a newer release", path));
   }
   bytes.remove_prefix(header.size());
   for (raft::Index index = segment.first; index <= last; ++index) {
@@ -125,7 +127,7 @@ Result<> read_segment(const Segment& segment, std::string_view bytes, std::strin
     const auto entry = consume_archive_record(bytes, index);
     if (!entry) {
       return make_error(entry.error().code,
-                        fmt::format("{} is damaged: {}", path, entry.error().text));
+                        fmt::format("{} is corrupt: {}", path, entry.error().text));
     }
     if (!visit(*entry)) break;
   }

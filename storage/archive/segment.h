@@ -34,7 +34,7 @@ void append_archive_record(const raft::Entry& entry, std::string& out);
                                                          raft::Index index);
 
 // The bytes before the first record of a segment.
-std::string segment_header(std::string_view cluster_id);
+std::string segment_header(std::string_view shard_id);
 
 // Returns false to end the reading.
 using VisitEntry = std::function<bool(const raft::Entry&)>;
@@ -45,6 +45,6 @@ inline constexpr raft::Index kReadToEndOfFile = UINT64_MAX;
 // Visits the entries of `segment`, whose file has `bytes`. The error names the file, and the entry
 // if one is damaged; the entries before that one have been visited.
 [[nodiscard]] Result<> read_segment(const Segment& segment, std::string_view bytes,
-                                    std::string_view cluster_id, const VisitEntry& visit);
+                                    std::string_view shard_id, const VisitEntry& visit);
 
 }  // namespace raftkv::storage

@@ -28,7 +28,7 @@ Result<ShardRecord> ShardFileReader::record() {
       error_.empty()
           ? ShardRecord::decode(fields_.take_parts()[std::string(ShardRecord::kSnapshotPart)])
           : std::unexpected(error_);
-  if (!record) return std::unexpected("the record of its shard: " + record.error().text);
+  if (!record) return std::unexpected("invalid shard metadata: " + record.error().text);
   return record;
 }
 

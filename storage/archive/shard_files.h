@@ -40,7 +40,7 @@ class ShardFileReader {
 // Reads only up to the record if that has a checksum, and else the whole file.
 Result<ShardRecord> read_shard_record(const std::string& path);
 
-// Which of the files of one deployment has the keys of each slot. Only a shard's claim to its own
+// Which of the files of one cluster has the keys of each slot. Only a shard's claim to its own
 // slots counts, and the higher epoch wins. Slots that none claims have the shard 0.
 SlotMap slots_of_files(std::span<const ShardRecord> records);
 // The slots whose keys are to be taken from the file of `record`. `winners`: slots_of_files().

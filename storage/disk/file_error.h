@@ -11,10 +11,10 @@
 
 namespace raftkv::storage {
 
-// The error of a system call, such as "cannot open PATH: Permission denied" for the verb "open".
+// The error of a system call, such as "could not open PATH: Permission denied" for verb "open".
 inline std::unexpected<Error> file_operation_error(const char* verb, const std::string& path,
                                                    int error = errno) {
-  return make_error(code_of_errno(error), fmt::format("cannot {} {}: {}", verb, path,
+  return make_error(code_of_errno(error), fmt::format("could not {} {}: {}", verb, path,
                                                       std::generic_category().message(error)));
 }
 

@@ -35,7 +35,7 @@ Result<> replace_file(const std::string& path, std::string_view content, unsigne
     const int error = errno;
     ::unlink(draft.c_str());
     return make_error(code_of_errno(error),
-                      fmt::format("{} can't be written: {}", path, std::strerror(error)));
+                      fmt::format("could not write {}: {}", path, std::strerror(error)));
   };
   const int fd = ::open(draft.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, mode);
   if (fd < 0) return failed();

@@ -48,7 +48,7 @@ Result<std::unique_ptr<ScratchDirectory>> ScratchDirectory::create() {
   std::string path = fmt::format("{}/{}XXXXXX", parent, kScratchPrefix);
   if (::mkdtemp(path.data()) == nullptr) {
     auto error = file_operation_error("create a directory in", parent);
-    error.error().text += "; set TMPDIR to a directory with room for a snapshot";
+    error.error().text += "; set TMPDIR to a directory with enough space for a snapshot";
     return error;
   }
   Descriptor lock = lock_scratch(path);

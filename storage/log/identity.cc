@@ -36,7 +36,8 @@ constexpr std::string_view kTitle = "raftkv data directory, format 1";
 // The first lines of IDENTITY files of builds before release 1.0. Such a directory is refused,
 // because commands in its log had other effects. No single damaged byte makes one of kTitle.
 constexpr std::string_view kUnreleasedTitles[] = {"raftkv data directory 1\n",
-                                                  "raftkv data directory 2\n"};
+                                                  "raftkv data directory 2\n",
+                                                  "raftkv data directory, format 1\ncluster_id "};
 constexpr std::string_view kLogCreatedLine = "log made\n";
 constexpr std::string_view kImportPending = "import pending\n";
 constexpr std::string_view kNoCluster = "none";
@@ -61,8 +62,8 @@ class HeldLock : public DirectoryLock {
 // --- the file ------------------------------------------------------------------------------------
 
 void check_identity(const Identity& identity) {
-  if (identity.has_cluster() && !is_cluster_id(identity.cluster_id)) {
-    die("a cluster id of 40 hexadecimal characters was due");
+  if (identity.has_cluster() && !is_shard_id(identity.shard_id)) {
+    die("a shard ID of 40 hexadecimal characters was due");
   }
   if (identity.node_id == 0) die("node id 0 means no node");
 }
@@ -77,8 +78,8 @@ struct Record {
 // Lines of "key value". The checksum line covers all lines before it.
 std::string encode(const Record& record) {
   const Identity& identity = record.identity;
-  std::string text = fmt::format("{}\ncluster_id {}\nnode_id {}\nincarnation {}\n", kTitle,
-                                 identity.has_cluster() ? identity.cluster_id : kNoCluster,
+  std::string text = fmt::format("{}\nshard_id {}\nnode_id {}\nincarnation {}\n", kTitle,
+                                 identity.has_cluster() ? identity.shard_id : kNoCluster,
                                  identity.node_id, identity.incarnation);
   for (const Founder& founder : identity.founders) {
     text += fmt::format("founder {}\nincarnation {}\ncontext {}\n", founder.id, founder.incarnation,
@@ -127,15 +128,14 @@ std::optional<Record> decode(std::string_view text) {
   rest.remove_prefix(kTitle.size());
   if (!rest.starts_with('\n')) return std::nullopt;
   rest.remove_prefix(1);
-  const auto cluster_id = consume_keyed_line(rest, "cluster_id");
-  if (!cluster_id || (*cluster_id != kNoCluster && !is_cluster_id(*cluster_id)))
-    return std::nullopt;
+  const auto shard_id = consume_keyed_line(rest, "shard_id");
+  if (!shard_id || (*shard_id != kNoCluster && !is_shard_id(*shard_id))) return std::nullopt;
   const auto node_id = consume_number_line(rest, "node_id");
   if (!node_id) return std::nullopt;
   const auto incarnation = consume_number_line(rest, "incarnation");
   if (!incarnation) return std::nullopt;
   Record record{.identity = {.node_id = *node_id, .incarnation = *incarnation}};
-  if (*cluster_id != kNoCluster) record.identity.cluster_id = *cluster_id;
+  if (*shard_id != kNoCluster) record.identity.shard_id = *shard_id;
   while (auto founder = parse_founder_line(rest))
     record.identity.founders.push_back(*std::move(founder));
   record.identity.import_digest = consume_keyed_line(rest, "import_digest").value_or("");
@@ -173,16 +173,16 @@ Result<> make_directory(const std::string& path) {
   if (fs::exists(status)) {
     return make_error(
         ErrorCode::kRefused,
-        fmt::format(
-            "{} is not a directory: give another path with --data_dir, or move that file away",
-            path));
+        fmt::format("{} is not a directory; specify a different --data_dir, or move the file",
+                    path));
   }
   if (!fs::create_directories(path, error) && error) {
     return make_error(
         code_of_errno(error.value()),
-        fmt::format("the data directory {} can't be created: {}; create it and give the user that "
-                    "runs this server access to it, or give another path with --data_dir",
-                    path, error.message()));
+        fmt::format(
+            "could not create the data directory {}: {}; create it and make it accessible to "
+            "the user that runs this server, or specify a different --data_dir",
+            path, error.message()));
   }
   return {};
 }
@@ -198,9 +198,10 @@ Result<std::optional<std::string>> find_foreign_file(const std::string& path) {
     if (name != kLockFile && name != kIdentityTempFile && name != "lost+found") return name;
   }
   if (error) {
-    return make_error(ErrorCode::kIo, fmt::format("the data directory {} can't be read: {}; give "
-                                                  "the user that runs this server access to it",
-                                                  path, error.message()));
+    return make_error(ErrorCode::kIo,
+                      fmt::format("could not read the data directory {}: {}; "
+                                  "make it accessible to the user that runs this server",
+                                  path, error.message()));
   }
   return std::optional<std::string>();
 }
@@ -210,12 +211,11 @@ Result<> check_ours_or_empty(const std::string& path) {
   if (::stat((path + "/" + kIdentityFile).c_str(), &metadata) == 0) return {};
   const auto foreign = RAFTKV_TRY(find_foreign_file(path));
   if (foreign) {
-    return make_error(
-        ErrorCode::kRefused,
-        fmt::format(
-            "{} is not empty and not a data directory (it holds {} but no {}): give an empty or "
-            "new one with --data_dir, or restore the whole directory from its backup",
-            path, *foreign, kIdentityFile));
+    return make_error(ErrorCode::kRefused,
+                      fmt::format("{} is not empty and is not a RaftKV data directory (it contains "
+                                  "{}, but no {} file); set --data_dir to an empty or new "
+                                  "directory, or restore the whole directory from a backup",
+                                  path, *foreign, kIdentityFile));
   }
   return {};
 }
@@ -236,30 +236,34 @@ Result<Descriptor> acquire_directory_lock(const std::string& path) {
     const int error = errno;
     return make_error(
         code_of_errno(error),
-        fmt::format("the data directory {} is not writable: {} ({}); give the user that runs this "
-                    "server access to it, or give another one with --data_dir",
-                    path, reason(error), kLockFile));
+        fmt::format(
+            "the data directory {} is not writable: {} ({}); make it accessible to the user "
+            "that runs this server, or specify a different --data_dir",
+            path, reason(error), kLockFile));
   }
   if (::flock(lock.get(), LOCK_EX | LOCK_NB) != 0) {
     if (errno == EWOULDBLOCK) {
       return make_error(
           ErrorCode::kRefused,
-          fmt::format("the data directory {} is in use by {}: stop that process first, "
-                      "or give another directory with --data_dir",
+          fmt::format("the data directory {} is in use by {}; stop that process first, "
+                      "or specify a different --data_dir",
                       path, describe_lock_holder(lock.get())));
     }
-    return make_error(ErrorCode::kIo, fmt::format("the data directory {} can't be locked: {}; put "
-                                                  "it on a file system that supports flock",
-                                                  path, reason(errno)));
+    return make_error(
+        ErrorCode::kIo,
+        fmt::format(
+            "could not lock the data directory {}: {}; use a file system that supports flock", path,
+            reason(errno)));
   }
   const std::string pid = fmt::format("{}\n", ::getpid());
   if (::pwrite(lock.get(), pid.data(), pid.size(), 0) != static_cast<ssize_t>(pid.size()) ||
       ::ftruncate(lock.get(), static_cast<off_t>(pid.size())) != 0) {
     const int error = errno;
-    return make_error(code_of_errno(error),
-                      fmt::format("the data directory {} is not writable: {} ({}); make room on "
-                                  "its disk, or give another one with --data_dir",
-                                  path, reason(error), kLockFile));
+    return make_error(
+        code_of_errno(error),
+        fmt::format("the data directory {} is not writable: {} ({}); free up disk space, "
+                    "or specify a different --data_dir",
+                    path, reason(error), kLockFile));
   }
   return lock;
 }
@@ -274,14 +278,14 @@ Result<> write_record(const std::string& path, const Record& record) {
   const std::string parent = fs::absolute(path).lexically_normal().parent_path();
   if (auto written = replace_file(path + "/" + kIdentityFile, encode_two_copies(record));
       !written) {
-    return make_error(written.error().code,
-                      written.error().text +
-                          "; make room on its disk, or give another directory with --data_dir");
+    return make_error(
+        written.error().code,
+        written.error().text + "; free up disk space, or specify a different --data_dir");
   }
   // The parent may belong to another user, so that this process can't open it. Then the sync of
   // `path` itself must be enough.
   if (!fsync_directory(parent) && errno != EACCES) {
-    return make_error(ErrorCode::kIo, fmt::format("{} can't be synced: {}", parent, reason(errno)));
+    return make_error(ErrorCode::kIo, fmt::format("could not sync {}: {}", parent, reason(errno)));
   }
   return {};
 }
@@ -294,30 +298,32 @@ Result<std::optional<Record>> read_record(const std::string& path) {
     if (errno == ENOENT || errno == ENOTDIR) return std::optional<Record>();
     return make_error(
         ErrorCode::kIo,
-        fmt::format("{} can't be read: {}; give the user that runs this server access to it", file,
-                    reason(errno)));
+        fmt::format("could not read {}: {}; make it accessible to the user that runs this server",
+                    file, reason(errno)));
   }
   std::string text(kIdentityFileBytesMax, '\0');
   const ssize_t size = ::read(fd.get(), text.data(), text.size());
   if (size < 0) {
-    return make_error(ErrorCode::kIo, fmt::format("{} can't be read: {}", file, reason(errno)));
+    return make_error(ErrorCode::kIo, fmt::format("could not read {}: {}", file, reason(errno)));
   }
   text.resize(static_cast<size_t>(size));
   auto record = decode_either_copy(text);
   const auto begins_file = [&text](std::string_view title) { return text.starts_with(title); };
   if (!record && std::ranges::any_of(kUnreleasedTitles, begins_file)) {
-    return make_error(ErrorCode::kUnsupportedFormat,
-                      fmt::format("{} was written by a build from before the first release. Start "
-                                  "that build, save the data with raftkv-cli export, and begin a "
-                                  "new cluster in an empty directory with --import_rdb",
-                                  path));
+    return make_error(
+        ErrorCode::kUnsupportedFormat,
+        fmt::format(
+            "{} was written by a pre-release build. Start that build, save the data with "
+            "'raftkv-cli export', and create a new cluster in an empty directory with --import_rdb",
+            path));
   }
   if (!record) {
     return make_error(
         ErrorCode::kCorruption,
-        fmt::format("{} is damaged or of another release: restore it from a backup, or remove this "
-                    "node from its cluster and add it again with an empty directory",
-                    file));
+        fmt::format(
+            "{} is damaged or was written by a different release; restore it from a backup, "
+            "or remove this node from the cluster and re-add it with an empty data directory",
+            file));
   }
   return record;
 }
@@ -326,8 +332,8 @@ Result<> check_belongs_to_node(const std::string& path, const Identity& found,
                                const Identity& wanted) {
   if (found.node_id != wanted.node_id) {
     return make_error(ErrorCode::kRefused,
-                      fmt::format("the data directory {} belongs to node {}, not to node {}: check "
-                                  "--node_id and --data_dir",
+                      fmt::format("the data directory {} belongs to node {}, not to node {}; "
+                                  "check --node_id and --data_dir",
                                   path, found.node_id, wanted.node_id));
   }
   return {};
@@ -335,7 +341,7 @@ Result<> check_belongs_to_node(const std::string& path, const Identity& found,
 
 }  // namespace
 
-bool is_cluster_id(std::string_view text) {
+bool is_shard_id(std::string_view text) {
   return text.size() == 40 && std::ranges::all_of(text, [](char c) {
            return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f') || (c >= 'A' && c <= 'F');
          });
@@ -376,9 +382,10 @@ Result<std::optional<Identity>> peek_identity(const std::string& path) {
 Result<OpenedDirectory> open_existing_directory(const std::string& path, uint64_t node_id) {
   const auto before = RAFTKV_TRY(read_record(path));
   if (!before) {
-    return make_error(ErrorCode::kRefused,
-                      fmt::format("{} is not a data directory (it has no {}): check --data_dir",
-                                  path, kIdentityFile));
+    return make_error(
+        ErrorCode::kRefused,
+        fmt::format("{} is not a data directory (it has no {} file); check --data_dir", path,
+                    kIdentityFile));
   }
   return open_data_directory(path, {.node_id = node_id});
 }
@@ -394,11 +401,11 @@ Result<> check_log_is_not_lost(const std::string& path) {
   if (!was_there || exists("/log/CURRENT") || exists("/log.replaced")) return {};
   return make_error(
       ErrorCode::kCorruption,
-      fmt::format(
-          "{}/log is lost or incomplete (it has no CURRENT): if its file system is not mounted, "
-          "mount it; if not, this node's vote and log can't be trusted: remove the node from the "
-          "cluster (raftkv-cli members replace) and add it with an empty directory",
-          path));
+      fmt::format("{}/log is missing or incomplete (it has no CURRENT file). If its file system is "
+                  "not mounted, mount it. Otherwise, this node's vote and log cannot be trusted; "
+                  "use 'raftkv-cli members replace' to remove the node from the cluster and re-add "
+                  "it with an empty data directory",
+                  path));
 }
 
 Result<> mark_log_created(const std::string& path) {
@@ -408,7 +415,7 @@ Result<> mark_log_created(const std::string& path) {
   // The log's directory entry must be durable before the mark is. After a crash a mark without a
   // log would mean that the log was lost.
   if (!fsync_directory(path)) {
-    return make_error(ErrorCode::kIo, fmt::format("{} can't be synced: {}", path, reason(errno)));
+    return make_error(ErrorCode::kIo, fmt::format("could not sync {}: {}", path, reason(errno)));
   }
   return write_record(path, {.identity = record->identity, .log_made = true});
 }
@@ -418,7 +425,7 @@ Result<> begin_setting_aside(const std::string& path) {
   if (::mkdir(draft.c_str(), 0777) == 0 && fsync_directory(path)) return {};
   const int error = errno;
   return make_error(code_of_errno(error),
-                    fmt::format("{} can't be created: {}", draft, reason(error)));
+                    fmt::format("could not create {}: {}", draft, reason(error)));
 }
 
 Result<std::string> finish_setting_aside(const std::string& path) {
@@ -426,9 +433,11 @@ Result<std::string> finish_setting_aside(const std::string& path) {
   if (::access(draft.c_str(), F_OK) != 0) return "";
   RAFTKV_TRY(acquire_directory_lock(path));
   const auto failed = [&draft](const std::string& what) {
-    return make_error(ErrorCode::kIo,
-                      fmt::format("{} can't be moved into {}: {}; move it away, and start again",
-                                  what, draft, reason(errno)));
+    return make_error(
+        ErrorCode::kIo,
+        fmt::format("could not move {} into {}: {}; move it out of the data directory manually and "
+                    "restart the node",
+                    what, draft, reason(errno)));
   };
   for (;;) {
     const auto name = RAFTKV_TRY(find_foreign_file(path));
@@ -445,7 +454,7 @@ Result<std::string> finish_setting_aside(const std::string& path) {
   if (!fsync_directory(draft) || !fsync_directory(path) ||
       ::rename(draft.c_str(), folder.c_str()) != 0 || !fsync_directory(path)) {
     return make_error(ErrorCode::kIo,
-                      fmt::format("{} can't be renamed to {}: {}", draft, folder, reason(errno)));
+                      fmt::format("could not rename {} to {}: {}", draft, folder, reason(errno)));
   }
   return folder;
 }

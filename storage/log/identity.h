@@ -23,7 +23,7 @@ struct Founder {
 };
 
 struct Identity {
-  std::string cluster_id{};  // 40 hexadecimal characters; empty until the cluster is founded
+  std::string shard_id{};  // 40 hexadecimal characters; empty until the cluster is founded
   uint64_t node_id = 0;
   uint64_t incarnation = 0;  // random, made with the directory: a wiped node is a different one
   std::vector<Founder> founders{};  // sorted by id; empty until the node has met its cluster
@@ -32,12 +32,12 @@ struct Identity {
   std::string import_digest{};
   bool import_pending = false;  // the cluster is founded, but the log does not have that file yet
 
-  bool has_cluster() const { return !cluster_id.empty(); }
+  bool has_cluster() const { return !shard_id.empty(); }
   friend bool operator==(const Identity&, const Identity&) = default;
 };
 
-// True if `text` has the form of a cluster id: 40 hexadecimal characters.
-bool is_cluster_id(std::string_view text);
+// True if `text` has the form of a shard ID: 40 hexadecimal characters.
+bool is_shard_id(std::string_view text);
 
 // The lock on a data directory. Destroying this releases it, and so does the exit of the process.
 class DirectoryLock {

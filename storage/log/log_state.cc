@@ -192,15 +192,15 @@ Result<> LogRecovery::add(const raft::Entry& entry) {
   }
   if (entry.term < last_term()) {
     return make_error(ErrorCode::kCorruption,
-                      fmt::format("log entry {} has term {}, but the entry before it has term {}",
+                      fmt::format("log entry {} has term {}, but the previous entry has term {}",
                                   entry.index, entry.term, last_term()));
   }
   if (entry.kind == raft::EntryKind::kMembership) {
     auto membership = raft::decode_membership(entry.payload ? *entry.payload : std::string_view());
     if (!membership) {
       return make_error(ErrorCode::kUnsupportedFormat,
-                        fmt::format("the membership in log entry {} makes no sense: {}",
-                                    entry.index, membership.error().text));
+                        fmt::format("invalid membership in log entry {}: {}", entry.index,
+                                    membership.error().text));
     }
     recovered_.memberships.push_back({.index = entry.index, .membership = *std::move(membership)});
   }

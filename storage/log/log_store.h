@@ -1,5 +1,5 @@
 // The contract of a durable Raft log. RocksDB's store and the simulator's store both fulfil it, and
-// one contract test checks both (tests/contract).
+// one contract test checks both (tests/log_store).
 #pragma once
 
 #include <cstdint>

@@ -59,16 +59,16 @@ Result<> check_meta_record(char tag, std::string_view record) {
       XXH3_64bits(record.data() + kChecksumBytes, record.size() - kChecksumBytes);
   if (stored != actual) {
     return std::unexpected(
-        fmt::format("its checksum is {:016x} but its bytes give {:016x}", stored, actual));
+        fmt::format("checksum mismatch: stored {:016x}, computed {:016x}", stored, actual));
   }
   const auto version = static_cast<uint8_t>(record[kVersionAt]);
   if (version != kVersion) {
     return std::unexpected(
-        fmt::format("it has format version {}, this program knows {}", version, kVersion));
+        fmt::format("unsupported format version {}, expected {}", version, kVersion));
   }
   if (record[kVersionAt + 1] != tag) {
     return std::unexpected(
-        fmt::format("it is a record of kind '{}' where '{}' belongs", record[kVersionAt + 1], tag));
+        fmt::format("record type is '{}', expected '{}'", record[kVersionAt + 1], tag));
   }
   return {};
 }
@@ -83,7 +83,7 @@ template <size_t kCount>
 Result<std::array<uint64_t, kCount>> decode_meta_record(char tag, std::string_view record) {
   constexpr size_t kSize = kMetaNumbersAt + kCount * 8;
   if (record.size() != kSize) {
-    return std::unexpected(fmt::format("it has {} bytes instead of {}", record.size(), kSize));
+    return std::unexpected(fmt::format("record length is {}, expected {}", record.size(), kSize));
   }
   RAFTKV_TRY(check_meta_record(tag, record));
   std::array<uint64_t, kCount> numbers = {};
@@ -103,7 +103,7 @@ EntryKey entry_key(raft::Index index) {
 Result<raft::Index> parse_entry_key(std::string_view key) {
   if (key.size() != sizeof(EntryKey)) {
     return std::unexpected(
-        fmt::format("a key of {} bytes where {} are due", key.size(), sizeof(EntryKey)));
+        fmt::format("key length is {}, expected {}", key.size(), sizeof(EntryKey)));
   }
   return load_big_endian(key);
 }
@@ -122,8 +122,9 @@ EntryHeader entry_header(const raft::Entry& entry) {
 
 Result<raft::Entry> decode_entry_record(raft::Index index, std::string_view record) {
   if (record.size() < kEntryHeaderBytes) {
-    return make_error(ErrorCode::kCorruption, fmt::format("it has {} bytes, a header alone has {}",
-                                                          record.size(), kEntryHeaderBytes));
+    return make_error(ErrorCode::kCorruption,
+                      fmt::format("record length {} is less than the header length {}",
+                                  record.size(), kEntryHeaderBytes));
   }
   const char* header = record.data();
   const std::string_view payload = record.substr(kEntryHeaderBytes);
@@ -132,18 +133,16 @@ Result<raft::Entry> decode_entry_record(raft::Index index, std::string_view reco
   if (stored != actual) {
     return make_error(
         ErrorCode::kCorruption,
-        fmt::format("its checksum is {:016x} but its bytes give {:016x}", stored, actual));
+        fmt::format("checksum mismatch: stored {:016x}, computed {:016x}", stored, actual));
   }
   const auto version = static_cast<uint8_t>(header[kVersionAt]);
   if (version != kVersion) {
-    return make_error(
-        ErrorCode::kUnsupportedFormat,
-        fmt::format("it has format version {}, this program knows {}", version, kVersion));
+    return make_error(ErrorCode::kUnsupportedFormat,
+                      fmt::format("unsupported format version {}, expected {}", version, kVersion));
   }
   const auto kind = static_cast<uint8_t>(header[kKindAt]);
   if (kind > static_cast<uint8_t>(raft::EntryKind::kInternal)) {
-    return make_error(ErrorCode::kUnsupportedFormat,
-                      fmt::format("its kind is {}, which this program does not know", kind));
+    return make_error(ErrorCode::kUnsupportedFormat, fmt::format("unknown entry type {}", kind));
   }
   raft::Entry entry;
   entry.term = load_fixed<uint64_t>(header + kTermAt);
@@ -152,7 +151,7 @@ Result<raft::Entry> decode_entry_record(raft::Index index, std::string_view reco
   entry.kind = static_cast<raft::EntryKind>(kind);
   if (entry.index != index) {
     return make_error(ErrorCode::kCorruption,
-                      fmt::format("it is the record of entry {}", entry.index));
+                      fmt::format("the record belongs to entry {}", entry.index));
   }
   if (!payload.empty()) entry.payload = std::make_shared<const std::string>(payload);
   return entry;
@@ -212,14 +211,14 @@ std::string encode_snapshots(const std::vector<raft::SnapshotMeta>& snapshots) {
 
 Result<std::vector<raft::SnapshotMeta>> decode_snapshots(std::string_view record) {
   if (record.size() < kMetaNumbersAt) {
-    return std::unexpected(fmt::format("it has {} bytes only", record.size()));
+    return std::unexpected(fmt::format("record is too short (length {})", record.size()));
   }
   RAFTKV_TRY(check_meta_record(kSnapshotsTag, record));
   record.remove_prefix(kMetaNumbersAt);
   std::vector<raft::SnapshotMeta> snapshots;
   while (!record.empty()) {
     if (record.size() < 8 || load_fixed<uint64_t>(record.data()) > record.size() - 8) {
-      return std::unexpected("a snapshot's metadata is truncated");
+      return std::unexpected("snapshot metadata is truncated");
     }
     const uint64_t length = load_fixed<uint64_t>(record.data());
     auto snapshot = RAFTKV_TRY(raft::decode_snapshot_meta(record.substr(8, length)));

@@ -116,7 +116,7 @@ Result<std::shared_ptr<const SnapshotFile>> open_snapshot_file(const std::string
   if (::fstat(fd, &file_stat) != 0) {
     const int error = errno;
     ::close(fd);
-    return file_operation_error("look at", path, error);
+    return file_operation_error("stat", path, error);
   }
   ::posix_fadvise(fd, 0, 0, POSIX_FADV_SEQUENTIAL);
   return std::make_shared<const DiskFile>(fd, static_cast<uint64_t>(file_stat.st_size), path);
@@ -130,7 +130,7 @@ Result<std::vector<SnapshotInfo>> SnapshotDirectory::list() const {
     if (!parse_snapshot_name(name, info.id)) return;
     std::error_code error;
     info.bytes = entry.file_size(error);
-    if (error) visited = file_operation_error("look at", entry.path().string(), error.value());
+    if (error) visited = file_operation_error("stat", entry.path().string(), error.value());
     found.push_back(info);
   });
   if (!listed) return std::unexpected(listed.error());

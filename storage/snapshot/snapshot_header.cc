@@ -14,14 +14,14 @@ namespace {
 
 // The version of the raftkv-* AUX fields. Builds before release 1.0 wrote lower numbers: their
 // files can be imported, but no log of ours continues them.
-constexpr uint64_t kFormat = 3;
+constexpr uint64_t kFormat = 4;
 // For other readers: the release of Redis whose format the file has.
 constexpr std::string_view kRedisVersion = "7.0.15";
 
 constexpr std::string_view kOwnAuxFieldPrefix = "raftkv-";
 constexpr std::string_view kFormatField = "raftkv-format";
 constexpr std::string_view kVersionField = "raftkv-cluster-version";
-constexpr std::string_view kClusterField = "raftkv-cluster-id";
+constexpr std::string_view kShardIdField = "raftkv-shard-id";
 constexpr std::string_view kIndexField = "raftkv-index";
 constexpr std::string_view kTermField = "raftkv-term";
 constexpr std::string_view kTimeField = "raftkv-time-us";
@@ -64,7 +64,7 @@ Result<uint64_t> parse_aux_number(std::string_view name, std::string_view text) 
   uint64_t value = 0;
   if (parse_number(text, value)) return value;
   return make_error(ErrorCode::kCorruption,
-                    fmt::format("the field {} is no number: '{}'", name, text.substr(0, 40)));
+                    fmt::format("header field {} is not a number: '{}'", name, text.substr(0, 40)));
 }
 
 Result<> check_snapshot_format(std::string_view text) {
@@ -73,18 +73,19 @@ Result<> check_snapshot_format(std::string_view text) {
   return make_error(
       ErrorCode::kUnsupportedFormat,
       format < kFormat
-          ? "it was written by a build from before the first release; begin a new cluster from it "
-            "with --import_rdb"
-          : fmt::format("it has format {}, but this release knows only {}", format, kFormat));
+          ? "the snapshot was written by a pre-release build; "
+            "use --import_rdb to create a new cluster from it"
+          : fmt::format("the snapshot uses format {}, but this release supports only format {}",
+                        format, kFormat));
 }
 
 Result<> parse_aux_cluster_version(std::string_view text, SnapshotHeader& header) {
   const auto version = RAFTKV_TRY(parse_aux_number(kVersionField, text));
-  if (version == 0) return make_error(ErrorCode::kCorruption, "its cluster version is 0");
+  if (version == 0) return make_error(ErrorCode::kCorruption, "invalid cluster version 0");
   if (version > data::newest_cluster_version()) {
     return make_error(ErrorCode::kUnsupportedFormat,
-                      fmt::format("it has cluster version {}, but this release supports only 1 to "
-                                  "{}; use a newer release",
+                      fmt::format("the snapshot requires cluster version {}, but this release "
+                                  "supports only versions up to {}; use a newer release",
                                   version, data::newest_cluster_version()));
   }
   header.cluster_version = static_cast<uint32_t>(version);
@@ -92,7 +93,8 @@ Result<> parse_aux_cluster_version(std::string_view text, SnapshotHeader& header
 }
 
 std::unexpected<Error> not_hexadecimal(std::string_view field) {
-  return make_error(ErrorCode::kCorruption, fmt::format("the field {} is not hexadecimal", field));
+  return make_error(ErrorCode::kCorruption,
+                    fmt::format("header field {} is not hexadecimal", field));
 }
 
 }  // namespace
@@ -111,7 +113,7 @@ void encode_snapshot_header(const SnapshotHeader& header, size_t memory, RdbEnco
   // The cluster version precedes any field that a newer version may add, so that an older release
   // reports the unsupported version and not an unknown field.
   put(kVersionField, header.cluster_version);
-  out.aux(kClusterField, header.cluster_id);
+  out.aux(kShardIdField, header.shard_id);
   put(kIndexField, header.meta.index);
   put(kTermField, header.meta.term);
   put(kTimeField, header.meta.time_us);
@@ -146,8 +148,8 @@ Result<> SnapshotHeaderReader::take(std::string_view name, std::string_view valu
   if (name == kTermField) return set(header_.meta.term, has_term_);
   if (name == kTimeField) return set(header_.meta.time_us, has_time_);
   if (name == kHashSeedField) return set(header_.hash_seed, has_hash_seed_);
-  if (name == kClusterField) {
-    header_.cluster_id = value;
+  if (name == kShardIdField) {
+    header_.shard_id = value;
     has_cluster_ = true;
     return {};
   }
@@ -155,15 +157,16 @@ Result<> SnapshotHeaderReader::take(std::string_view name, std::string_view valu
   if (name == kDatabasesField) {
     const auto count = RAFTKV_TRY(parse_aux_number(name, value));
     if (count == 0 || count > data::Databases::kMax) {
-      return make_error(ErrorCode::kCorruption, fmt::format("the field {} is {}, not from 1 to {}",
-                                                            name, count, data::Databases::kMax));
+      return make_error(ErrorCode::kCorruption,
+                        fmt::format("header field {} is {}, but must be between 1 and {}", name,
+                                    count, data::Databases::kMax));
     }
     header_.databases = static_cast<uint32_t>(count);
     return {};
   }
   if (name == kUnixEpochField) {
     if (parse_number(value, header_.unix_epoch)) return {};
-    return make_error(ErrorCode::kCorruption, fmt::format("the field {} is not a number", name));
+    return make_error(ErrorCode::kCorruption, fmt::format("header field {} is not a number", name));
   }
   if (name == kMembershipField) {
     std::string bytes;
@@ -171,7 +174,7 @@ Result<> SnapshotHeaderReader::take(std::string_view name, std::string_view valu
     auto membership = raft::decode_membership(bytes);
     if (!membership) {
       return make_error(ErrorCode::kCorruption,
-                        fmt::format("the field {}: {}", name, membership.error().text));
+                        fmt::format("invalid header field {}: {}", name, membership.error().text));
     }
     header_.meta.membership = std::move(*membership);
     return {};
@@ -181,23 +184,23 @@ Result<> SnapshotHeaderReader::take(std::string_view name, std::string_view valu
     if (!append_unhexed(value, part)) return not_hexadecimal(name);
     return {};
   }
-  return make_error(ErrorCode::kUnsupportedFormat, fmt::format("the field {} is not known", name));
+  return make_error(ErrorCode::kUnsupportedFormat, fmt::format("unknown header field {}", name));
 }
 
 Result<SnapshotHeader> SnapshotHeaderReader::finish() {
   if (!has_format_) {
     return make_error(ErrorCode::kRefused,
-                      "the file is not a snapshot of a cluster: it has no raftkv-format");
+                      "the file is not a RaftKV snapshot: it has no raftkv-format field");
   }
   const std::array<std::pair<bool, std::string_view>, 5> needed = {
-      {{has_cluster_, kClusterField},
+      {{has_cluster_, kShardIdField},
        {has_index_, kIndexField},
        {has_term_, kTermField},
        {has_time_, kTimeField},
        {has_hash_seed_, kHashSeedField}}};
   for (const auto& [has, name] : needed) {
     if (!has) {
-      return make_error(ErrorCode::kCorruption, fmt::format("the field {} is missing", name));
+      return make_error(ErrorCode::kCorruption, fmt::format("header field {} is missing", name));
     }
   }
   return std::move(header_);

@@ -19,7 +19,7 @@ namespace raftkv::storage {
 
 struct SnapshotHeader {
   raft::SnapshotMeta meta;
-  std::string cluster_id;  // 40 hexadecimal characters
+  std::string shard_id;    // 40 hexadecimal characters
   uint64_t hash_seed = 0;  // of the dataset, so that a SCAN can continue on another node
   uint32_t databases = data::Databases::kDefaultCount;  // the number that clients may select
   data::TimeMs unix_epoch = 0;                          // see data::Databases

@@ -162,7 +162,7 @@ void SnapshotJob::poll_writer() {
     case SnapshotWriter::State::kFailed:
       return fail(writer_->error());
     case SnapshotWriter::State::kAbandoned:
-      return fail("the writer was stopped");
+      return fail("the snapshot writer was stopped");
   }
 }
 
@@ -176,7 +176,7 @@ void SnapshotJob::fail(std::string error) {
 void SnapshotJob::abandon() {
   if (state_ != State::kScanning && state_ != State::kWriting) return;
   writer_->abandon();
-  fail("the snapshot was abandoned");
+  fail("the snapshot was aborted");
 }
 
 }  // namespace raftkv::storage

@@ -16,13 +16,15 @@ namespace raftkv::storage {
 namespace {
 
 std::string describe_header_mismatch(const SnapshotHeader& header, SnapshotId id,
-                                     std::string_view cluster_id) {
+                                     std::string_view shard_id) {
   if (header.meta.index != id.index || header.meta.term != id.term) {
-    return fmt::format("it says that it is the snapshot of index {} and term {}", header.meta.index,
-                       header.meta.term);
+    return fmt::format("the header (index {}, term {}) does not match the file name",
+                       header.meta.index, header.meta.term);
   }
-  if (!cluster_id.empty() && header.cluster_id != cluster_id) {
-    return fmt::format("it belongs to the cluster {}, not to {}", header.cluster_id, cluster_id);
+  if (!shard_id.empty() && header.shard_id != shard_id) {
+    return fmt::format(
+        "the snapshot belongs to a different cluster or shard (shard ID {}, expected {})",
+        header.shard_id, shard_id);
   }
   return "";
 }
@@ -37,7 +39,7 @@ struct NonKeyState {
 // for what belongs to the dataset.
 template <typename OnResize, typename OnKey>
 Result<SnapshotHeader> read_snapshot(const SnapshotFile& file, SnapshotId id,
-                                     std::string_view cluster_id, NonKeyState& non_key,
+                                     std::string_view shard_id, NonKeyState& non_key,
                                      OnResize on_resize, OnKey on_key) {
   using Item = RdbReader::Item;
   SnapshotFileSource source(file);
@@ -64,11 +66,12 @@ Result<SnapshotHeader> read_snapshot(const SnapshotFile& file, SnapshotId id,
   }
   auto header = header_reader.finish();
   if (!header) return std::unexpected(header.error());
-  if (std::string wrong = describe_header_mismatch(*header, id, cluster_id); !wrong.empty())
+  if (std::string wrong = describe_header_mismatch(*header, id, shard_id); !wrong.empty())
     return make_error(ErrorCode::kRefused, std::move(wrong));
   if (keys != announced) {
-    return make_error(ErrorCode::kCorruption,
-                      fmt::format("it has {} keys, but says that they are {}", keys, announced));
+    return make_error(
+        ErrorCode::kCorruption,
+        fmt::format("key count mismatch: found {}, but the file declares {}", keys, announced));
   }
   non_key.parts = header_reader.take_parts();
   return header;
@@ -81,7 +84,7 @@ std::unexpected<Error> error_with_snapshot_name(SnapshotId id, const Error& erro
 }  // namespace
 
 Result<LoadedSnapshot> load_snapshot(const SnapshotFile& file, SnapshotId id,
-                                     std::string_view cluster_id, LoadProgress* progress) {
+                                     std::string_view shard_id, LoadProgress* progress) {
   constexpr uint64_t kReportEvery = 1024;
   // The fewest bytes that a key takes in the file. This bounds the table space reserved for the key
   // count that the file claims.
@@ -105,20 +108,21 @@ Result<LoadedSnapshot> load_snapshot(const SnapshotFile& file, SnapshotId id,
   const auto add = [&](const RdbReader& reader, uint64_t keys) -> Result<> {
     if (!store_key(reader, databases)) {
       return make_error(ErrorCode::kCorruption,
-                        fmt::format("the key {} comes twice", printable_key(reader.key())));
+                        fmt::format("duplicate key {}", printable_key(reader.key())));
     }
     if (keys % kReportEvery != 0) return {};
     shown.keys = keys;
     shown.bytes = reader.offset();
-    if (shown.cancel) return make_error(ErrorCode::kCancelled, "the load was cancelled");
+    if (shown.cancel) return make_error(ErrorCode::kCancelled, "loading was cancelled");
     return {};
   };
   NonKeyState non_key;
-  auto header = read_snapshot(file, id, cluster_id, non_key, make_room, add);
+  auto header = read_snapshot(file, id, shard_id, non_key, make_room, add);
   if (!header) return error_with_snapshot_name(id, header.error());
   if (databases.size() == 0) databases.set_hash_seed(header->hash_seed);
   if (databases.hash_seed() != header->hash_seed) {
-    return error_with_snapshot_name(id, {ErrorCode::kCorruption, "its keys come before its facts"});
+    return error_with_snapshot_name(
+        id, {ErrorCode::kCorruption, "keys appear before the snapshot header"});
   }
   databases.set_count(header->databases);
   databases.set_unix_epoch(header->unix_epoch);
@@ -130,10 +134,10 @@ Result<LoadedSnapshot> load_snapshot(const SnapshotFile& file, SnapshotId id,
 }
 
 Result<SnapshotHeader> verify_snapshot(const SnapshotFile& file, SnapshotId id,
-                                       std::string_view cluster_id) {
+                                       std::string_view shard_id) {
   NonKeyState unused;
   auto header = read_snapshot(
-      file, id, cluster_id, unused, [](const RdbReader&, const SnapshotHeaderReader&) {},
+      file, id, shard_id, unused, [](const RdbReader&, const SnapshotHeaderReader&) {},
       [](const RdbReader&, uint64_t) { return Result<>(); });
   if (header) return header;
   // A damaged field can look like one of a newer release.
@@ -164,11 +168,11 @@ bool is_undamaged(const SnapshotFile& file) {
 
 class SnapshotLoader::Impl {
  public:
-  Impl(std::shared_ptr<const SnapshotFile> file, SnapshotId id, std::string cluster_id,
+  Impl(std::shared_ptr<const SnapshotFile> file, SnapshotId id, std::string shard_id,
        std::function<void()> on_done, Use use) {
-    thread = std::thread([this, file = std::move(file), id, cluster_id = std::move(cluster_id),
+    thread = std::thread([this, file = std::move(file), id, shard_id = std::move(shard_id),
                           on_done = std::move(on_done), use = std::move(use)] {
-      result.emplace(load_snapshot(*file, id, cluster_id, &progress));
+      result.emplace(load_snapshot(*file, id, shard_id, &progress));
       if (use && *result) {
         if (auto used = use(**result); !used) {
           *result = error_with_snapshot_name(id, {ErrorCode::kCorruption, used.error().text});
@@ -188,8 +192,8 @@ class SnapshotLoader::Impl {
 };
 
 SnapshotLoader::SnapshotLoader(std::shared_ptr<const SnapshotFile> file, SnapshotId id,
-                               std::string cluster_id, std::function<void()> on_done, Use use)
-    : impl_(std::make_unique<Impl>(std::move(file), id, std::move(cluster_id), std::move(on_done),
+                               std::string shard_id, std::function<void()> on_done, Use use)
+    : impl_(std::make_unique<Impl>(std::move(file), id, std::move(shard_id), std::move(on_done),
                                    std::move(use))) {}
 
 SnapshotLoader::~SnapshotLoader() {

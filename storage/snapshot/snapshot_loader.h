@@ -32,19 +32,19 @@ struct LoadProgress {
   std::atomic<bool> cancel = false;  // set to make the load fail soon
 };
 
-// Reads the whole file and checks it: the checksum, that it is the snapshot `id` of this cluster
+// Reads the whole file and checks it: the checksum, that it is the snapshot `id` of this shard
 // (empty: of any), and that it has as many keys as it says. Due keys are loaded like others,
 // because the dataset is that of the snapshot's index. The error says what is wrong and, for
 // damage, at which byte. The checksum is at the end of the file, so damage may also show as
 // kUnsupportedFormat, or as kRefused (another snapshot), and the other way round: see
 // is_undamaged().
 [[nodiscard]] Result<LoadedSnapshot> load_snapshot(const SnapshotFile& file, SnapshotId id,
-                                                   std::string_view cluster_id,
+                                                   std::string_view shard_id,
                                                    LoadProgress* progress = nullptr);
 
 // Checks the file as load_snapshot() does, without building a dataset. Returns its header.
 [[nodiscard]] Result<SnapshotHeader> verify_snapshot(const SnapshotFile& file, SnapshotId id,
-                                                     std::string_view cluster_id);
+                                                     std::string_view shard_id);
 
 // True if the CRC-64 at the file's end is right, even if this release can't parse the file.
 bool is_undamaged(const SnapshotFile& file);
@@ -57,7 +57,7 @@ class SnapshotLoader {
   using Use = std::function<Result<>(LoadedSnapshot&)>;
 
   // Starts the load. `on_done` is called once, on the loader's thread, to wake the owner.
-  SnapshotLoader(std::shared_ptr<const SnapshotFile> file, SnapshotId id, std::string cluster_id,
+  SnapshotLoader(std::shared_ptr<const SnapshotFile> file, SnapshotId id, std::string shard_id,
                  std::function<void()> on_done, Use use = {});
   // Cancels the load, and waits for the thread unless it is done().
   ~SnapshotLoader();

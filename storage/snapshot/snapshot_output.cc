@@ -50,8 +50,8 @@ Result<> SnapshotOutput::open() {
   direct_ = ::fcntl(fd_, F_SETFL, O_DIRECT) == 0;
   buffer_.reset(static_cast<char*>(std::aligned_alloc(kPageBytes, step_bytes_)));
   if (buffer_ == nullptr) {
-    return make_error(ErrorCode::kIo,
-                      fmt::format("no memory to write {}: {}", temporary_, std::strerror(errno)));
+    return make_error(ErrorCode::kIo, fmt::format("could not allocate a buffer to write {}: {}",
+                                                  temporary_, std::strerror(errno)));
   }
   return {};
 }
@@ -108,7 +108,7 @@ Result<> SnapshotOutput::write_back() {
   if (result == 0 && start >= step) result = ::sync_file_range(fd_, start - step, step, wait);
   // Ignore the errors that say that the file system does not support sync_file_range().
   if (result != 0 && errno != ENOSYS && errno != EOPNOTSUPP && errno != EINVAL) {
-    return file_operation_error("write back", temporary_);
+    return file_operation_error("flush", temporary_);
   }
   return {};
 }

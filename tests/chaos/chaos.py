@@ -14,7 +14,7 @@ import sys
 import time
 import traceback
 
-from tests.chaos.chaos_cluster import CLI, CLIENT, CLOCK, SERVER, TIME_FACTOR, ChaosCluster, Proxy, Router, can_mount
+from tests.chaos.chaos_cluster import BUILD_DIR, CLI, CLIENT, CLOCK, SERVER, TIME_FACTOR, ChaosCluster, Proxy, Router, can_mount
 from tests.chaos.checks import ClockShifts, Problems, check_all, kind_of, longest_write_gap
 from tests.chaos.clients import Load
 from tests.chaos.faults import Arena, Clock, Disk, Kill, Partition, Pause, Rolling, Slow, Transfer
@@ -83,7 +83,7 @@ class Run:
             return self.go_with_shards()
         disks = "disk" in options.faults and can_mount(self.folder) is None
         clocks = "clock" in options.faults and os.path.exists(CLOCK) and TIME_FACTOR == 1
-        flags = [f"--cluster_id={options.seed % 16**40:040x}", f"--digest_interval_s={DIGEST_INTERVAL_S}"]
+        flags = [f"--shard_id={options.seed % 16**40:040x}", f"--digest_interval_s={DIGEST_INTERVAL_S}"]
         if options.eviction:  # the keys of the history are never evicted, and need more room in a longer run
             flags.append(f"--maxmemory={8 + math.ceil(options.minutes)}mb")
         flags += options.server_flags
@@ -91,7 +91,7 @@ class Run:
         home = os.path.join(self.folder, "nodes")
         cluster = ChaosCluster(options.nodes, flags, home, network, disks, clocks, options.upgrade_from)
         if options.secure:
-            login.secure(cluster)
+            login.Security(home).apply(cluster)
         with cluster:
             if options.secure:
                 login.add_user(cluster)
@@ -116,9 +116,9 @@ class Run:
 
     def go_with_shards(self):
         flags = [f"--digest_interval_s={DIGEST_INTERVAL_S}", *self.options.server_flags]
-        with contextlib.closing(shards.Shards(self, flags)) as deployment:
+        with contextlib.closing(shards.Shards(self, flags)) as sharded:
             try:
-                deployment.go()
+                sharded.go()
             except Exception as error:
                 self.ended_early(error)
 
@@ -161,7 +161,7 @@ class Run:
             json.dump([step.described() for step in steps], file, indent=1)
         load = Load(arena.cluster, os.path.join(self.folder, "histories"), options.seed, seconds, options.eviction)
         begin_ns, end = time.monotonic_ns(), time.monotonic() + seconds
-        upgrade = Upgrade(arena) if options.upgrade_from else None
+        upgrade = Upgrade(lambda: [arena], self.log_fault) if options.upgrade_from else None
         try:
             time.sleep(WARM_UP_S)
             for step in steps:
@@ -329,13 +329,11 @@ def parse(arguments):
     unknown = [name for name in options.faults if name not in kinds]
     if unknown:
         parser.error(f"no fault '{unknown[0]}': {', '.join(kinds)}")
-    for name in ("netns", "one_address", "eviction", "secure", "backup", "upgrade_from"):
+    for name in ("netns", "one_address", "eviction"):
         if options.shards and getattr(options, name):
             parser.error(f"--shards does not work with --{name}")
-    if options.secure and (options.netns or options.upgrade_from):
-        parser.error("--secure works neither with --netns nor with --upgrade_from")
-    if options.backup and options.upgrade_from:
-        parser.error("--backup does not work with --upgrade_from")
+    if options.secure and options.netns:
+        parser.error("--secure does not work with --netns")
     if not 3 <= options.nodes <= 9:
         parser.error("--nodes takes a number from 3 to 9")
     if not 0.1 <= options.minutes <= 1440:
@@ -350,7 +348,7 @@ def parse(arguments):
 def prepare_folder(options):
     """Makes an empty folder, so that no file of another run is taken for one of this run."""
     if options.dir is None:
-        root = os.path.join(os.path.dirname(SERVER), "chaos")
+        root = os.path.join(BUILD_DIR, "chaos")
         options.dir = os.path.join(root, time.strftime("%Y%m%d-%H%M%S-") + str(options.seed))
         options.keep_on_pass = options.keep
     else:
@@ -364,16 +362,7 @@ def prepare_folder(options):
 def command_line(options):
     words = ["scripts/dev/chaos.sh", "--seed", str(options.seed), "--minutes", f"{options.minutes:g}"]
     words += ["--nodes", str(options.nodes), "--faults", ",".join(options.faults)]
-    if options.shards:
-        words.append("--shards")
-    if options.netns:
-        words.append("--netns")
-    if options.one_address:
-        words.append("--one_address")
-    if options.eviction:
-        words.append("--eviction")
-    if options.backup:
-        words.append("--backup")
+    words += [f"--{name}" for name in ("shards", "netns", "one_address", "eviction", "secure", "backup") if getattr(options, name)]
     if options.upgrade_from:
         words += ["--upgrade_from", options.upgrade_from]
     if options.server_flags:

@@ -8,15 +8,15 @@ import subprocess
 import time
 
 # Other files of this folder import these names from here, because the line above makes them available.
-from tests.harness.cluster import BUILD_DIR, CLI, HOST, NEXT_SERVER, SERVER, TIME_FACTOR  # noqa: F401
+from tests.harness.cluster import BUILD_DIR, CLI, HOST, SERVER, TIME_FACTOR  # noqa: F401
 from tests.harness.cluster import Cluster, Node, die_with_parent, free_port_base, until  # noqa: F401
 from tests.harness.wire import ConnectionLost, ErrorReply
 
 PROGRAMS = os.path.join(BUILD_DIR, "tests", "chaos")
 CLIENT = os.path.join(PROGRAMS, "chaos_client")
 CLOCK = os.path.join(PROGRAMS, "libchaos_clock.so")
-# The environment of a client whose connections pass the proxy. AddressSanitizer would insist on being loaded first.
-REDIRECTED = os.environ | {
+# Added to the environment of a client whose connections pass the proxy. AddressSanitizer would insist on being loaded first.
+REDIRECTED = {
     "LD_PRELOAD": os.path.join(PROGRAMS, "libchaos_redirect.so"),
     "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0",
 }
@@ -157,8 +157,8 @@ class ChaosNode(Node):
 
     def arguments(self):
         command = super().arguments()
-        if self.cluster.old_server:
-            command[0] = self.cluster.old_server if self.old else NEXT_SERVER
+        if self.old:
+            command[0] = self.cluster.old_server
         if self.joins:
             command = [word for word in command if not word.startswith("--cluster=")] + ["--join"]
         if self.namespace is not None:

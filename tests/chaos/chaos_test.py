@@ -272,7 +272,7 @@ class Schedule(unittest.TestCase):
 class Clocks(unittest.TestCase):
     def test_the_wall_clock_of_a_node_jumps_alone_and_back(self):
         with tempfile.TemporaryDirectory(dir=BUILD_DIR) as folder:
-            with ChaosCluster(3, ["--cluster_id=" + "c" * 40], folder, Proxy(1), shifts_clocks=True) as cluster:
+            with ChaosCluster(3, ["--shard_id=" + "c" * 40], folder, Proxy(1), shifts_clocks=True) as cluster:
                 shifted, other = cluster.nodes[:2]
 
                 def difference():

@@ -14,15 +14,21 @@ ADMIN, ADMIN_PASSWORD = "admin", "admin-password"
 RULES = ("on", f">{PASSWORD}", "~*:*", "%R~never*", "&*", "+@all", "-@admin")
 
 
-def secure(cluster):
-    """Call this before the nodes start. New nodes know the tests' own user from the aclfile."""
-    authority = Authority(cluster.home)
-    path = os.path.join(cluster.home, "users.acl")
-    with open(path, "w") as file:
-        file.write(f"user default off\nuser {ADMIN} on >{ADMIN_PASSWORD} ~* &* +@all\n")
-    cluster.flags += [*authority.server_flags(authority.issue("node")), "--tls_auth_clients=no", f"--aclfile={path}"]
-    cluster.tls, cluster.user, cluster.password = authority.context(), ADMIN, ADMIN_PASSWORD
-    os.environ.update(RAFTKV_CACERT=authority.cert, RAFTKV_USER=USER, RAFTKV_PASSWORD=PASSWORD)
+class Security:
+    """The certificates and the aclfile of a run, from which new nodes know the tests' own user."""
+
+    def __init__(self, folder):
+        self.authority = Authority(folder)
+        path = os.path.join(folder, "users.acl")
+        with open(path, "w") as file:
+            file.write(f"user default off\nuser {ADMIN} on >{ADMIN_PASSWORD} ~* &* +@all\n")
+        self.flags = [*self.authority.server_flags(self.authority.issue("node")), "--tls_auth_clients=no", f"--aclfile={path}"]
+        os.environ.update(RAFTKV_CACERT=self.authority.cert, RAFTKV_USER=USER, RAFTKV_PASSWORD=PASSWORD)
+
+    def apply(self, cluster):
+        """Call this before the nodes start."""
+        cluster.flags += self.flags
+        cluster.tls, cluster.user, cluster.password = self.authority.context(), ADMIN, ADMIN_PASSWORD
 
 
 def add_user(cluster):

@@ -227,7 +227,7 @@ class Migrate(BackgroundCli):
         return self.wait(lambda: self.output().count(text) >= times, f"raftkv-cli migrate says '{text}'")
 
     def wait_following(self):
-        return self.wait(lambda: re.search("follows the source|goes on", self.output()), "raftkv-cli migrate follows")
+        return self.wait(lambda: re.search("now following the source|resuming the migration", self.output()), "raftkv-cli migrate follows")
 
     def wait_copying(self):
         def keys_copied():
@@ -274,7 +274,7 @@ def survive_faults(owner, cluster, source, say):
     migrate.kill()
     let_write()
     migrate = Migrate(owner, cluster, "--from", source.address).wait_following()
-    assert "SCAN" in migrate.output() or "goes on" in migrate.output(), migrate.output()
+    assert "SCAN" in migrate.output() or "resuming the migration" in migrate.output(), migrate.output()
     kill_leader()
     with contextlib.ExitStack() as on_error:
         on_error.callback(lambda: print(migrate.output()))

@@ -9,7 +9,7 @@ import subprocess
 
 from tests.chaos.migration import Cleanups, Migrate, Source, checked, cli
 from tests.harness.cluster import HOST, ONE_LEADER, TIME_FACTOR, until
-from tests.harness.shards import Deployment
+from tests.harness.shards import ShardedCluster
 
 STEPS = ("importing", "migrating", "some keys", "a key on both", "all keys", "one assigned", "both assigned")
 # Two in each third of the slots, and three in each half.
@@ -135,8 +135,8 @@ class Round:
 
     STEPS_MAX = 4
 
-    def __init__(self, owner, source, deployment, seed):
-        self.owner, self.source, self.deployment = owner, source, deployment
+    def __init__(self, owner, source, sharded, seed):
+        self.owner, self.source, self.sharded = owner, source, sharded
         self.rng = random.Random(seed)
         self.scenario = Scenario.draw(self.rng)
         self.tags = self.rng.sample(TAGS, len(TAGS))
@@ -153,7 +153,7 @@ class Round:
         self.reshard()
         if not self.scenario.after_copy:
             self.start_migrate()
-        while (cutover := self.deployment.run_cli("migrate", "cutover", "--wait_ms", "60000", seconds=200)).returncode != 0:
+        while (cutover := self.sharded.run_cli("migrate", "cutover", "--wait_ms", "60000", seconds=200)).returncode != 0:
             self.take_advice(cutover.stderr)
         assert self.migrate.exit_code() == 0, self.migrate.output()
         self.check_copy()
@@ -163,7 +163,7 @@ class Round:
         self.source.reset_cluster()
         for server in self.source.servers:
             checked(server.call("ACL", "SETUSER", "default", "-psync" if self.scenario.by_scan else "+psync"))
-        for shard in self.deployment.shards.values():
+        for shard in self.sharded.shards.values():
             checked(shard.call("FLUSHALL"))
 
     def write(self, count):
@@ -200,10 +200,10 @@ class Round:
     def start_migrate(self):
         """Returns when it follows the source, if need be after the steps that its refusals name."""
         while True:
-            self.migrate = Migrate(self.owner, self.deployment.shards[1], "--from", self.source.address)
+            self.migrate = Migrate(self.owner, self.sharded.shards[1], "--from", self.source.address)
 
             def follows():
-                return len(re.findall("follows the source|goes on where", self.migrate.output())) >= len(self.deployment.shards)
+                return len(re.findall("now following the source|resuming the migration", self.migrate.output())) >= len(self.sharded.shards)
 
             until(lambda: follows() or self.migrate.process.poll() is not None, 60, "migrate follows or has refused")
             if follows():
@@ -219,34 +219,34 @@ class Round:
             fix_as_advised(self.source, message)
             assert before in (None, self.read(self.source.ports[0], VALUE_READS)), "the advice has changed what clients read"
             self.write(50)
-        elif "Stop raftkv-cli migrate and run it again" in message:
+        elif "If copying does not start, restart the migration" in message:
             self.advice_taken.append("migrate again")
             self.migrate.kill()
             self.start_migrate()
-        elif "Wait until raftkv-cli migrate status" in message:
+        elif "Wait until 'raftkv-cli migrate status'" in message:
             self.advice_taken.append("wait")
-            self.migrate.wait(lambda: self.status().count("following") == len(self.deployment.shards), "the copy is complete")
+            self.migrate.wait(lambda: self.status().count("following") == len(self.sharded.shards), "the copy is complete")
         else:
             raise AssertionError("the refusal names no step: " + message)
 
     def status(self):
-        return self.deployment.run_cli("migrate", "status").stdout
+        return self.sharded.run_cli("migrate", "status").stdout
 
     def read(self, port, reads=VALUE_READS + EXPIRY_READS):
         return dict(zip(reads, call_as_client(self.source, port, reads)))
 
     def check_copy(self):
-        theirs, ours = self.read(self.source.ports[0]), self.read(self.deployment.shards[1].wait_leader().port)
+        theirs, ours = self.read(self.source.ports[0]), self.read(self.sharded.shards[1].wait_leader().port)
         assert ours == theirs, [(read, theirs[read], ours[read]) for read in ours if ours[read] != theirs[read]]
         readable = sum(theirs[read] != "-2" for read in EXPIRY_READS)
-        copied = sum(len(shard.call("KEYS", "*")) for shard in self.deployment.shards.values())
+        copied = sum(len(shard.call("KEYS", "*")) for shard in self.sharded.shards.values())
         assert copied == readable > len(KEYS) // 2, (copied, readable)
-        cli(self.deployment, "compare", "--from", self.source.address)
+        cli(self.sharded, "compare", "--from", self.source.address)
 
 
 def run_campaign(seeds, program=None):
     """An odd seed migrates into two shards. All rounds share their servers."""
-    with Cleanups() as owner, Deployment(1, 1, ONE_LEADER) as one, Deployment(2, 1, ONE_LEADER) as two:
+    with Cleanups() as owner, ShardedCluster(1, 1, ONE_LEADER) as one, ShardedCluster(2, 1, ONE_LEADER) as two:
         source = Source(owner, program, cluster=True, config="notify-keyspace-events EA\n")
         source.add_primary()
         source.wait_agreed()

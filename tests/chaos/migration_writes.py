@@ -223,7 +223,7 @@ def read_database(server, database, has_field_ttls):
 
 
 def skipped_keys(output):
-    return {(int(database or 0), key) for key, database in re.findall(r"skipped: key '(.*?)'(?: in database (\d+))?", output)}
+    return {(int(database or 0), key) for key, database in re.findall(r"skipped key '(.*?)'(?: in database (\d+))?", output)}
 
 
 def migrate_any_writes(owner, cluster, program, commands, seed, say):
@@ -241,14 +241,14 @@ def migrate_any_writes(owner, cluster, program, commands, seed, say):
             migrate.kill()
             migrate = Migrate(owner, cluster, *flags)
         if number == generations // 2 + 3:
-            migrate.wait_for_text("goes on")
+            migrate.wait_for_text("resuming the migration")
         if number % 500 == 499:
             say(f"{number * GENERATION} commands; {cli(cluster, 'migrate', 'status').splitlines()[-1]}")
         writes.send_generation(theirs, number, number < generations // 5, accepted)
     say(f"the source has accepted {accepted.total()} writes; never: {sorted(set(writes.names) - set(accepted))}")
     # A comparison of all keys by the cutover would hide any mistake in the replay.
     cutover = cluster.run_cli("migrate", "cutover", "--wait_ms", "120000", seconds=1200)
-    assert cutover.returncode == 0 and "Compared all" not in cutover.stdout, cutover.stdout + cutover.stderr + migrate.output()
+    assert cutover.returncode == 0 and "Compared " not in cutover.stdout, cutover.stdout + cutover.stderr + migrate.output()
     assert migrate.exit_code() == 0, migrate.output()
     say(cutover.stdout.splitlines()[0])
 

@@ -1,5 +1,6 @@
 """The proxy disturbs exactly what it is told to disturb. Run by chaos_test.py."""
 
+import os
 import socket
 import subprocess
 import time
@@ -72,7 +73,7 @@ class ProxyRules(unittest.TestCase):
         port = self.listener.getsockname()[1]
         self.proxy.listen(self.two.id, port, self.one.id)
         self.proxy.set(self.one, self.two, blocked=1)
-        client = subprocess.Popen([CLI, "get", "k", f"--nodes={HOST}:{port}"], env=REDIRECTED, stderr=subprocess.DEVNULL)
+        client = subprocess.Popen([CLI, "get", "k", f"--nodes={HOST}:{port}"], env=os.environ | REDIRECTED, stderr=subprocess.DEVNULL)
         self.addCleanup(client.wait)
         self.addCleanup(client.kill)
         self.listener.settimeout(30)

@@ -11,7 +11,7 @@ import signal
 import subprocess
 import time
 
-from tests.chaos import schedule
+from tests.chaos import login, schedule
 from tests.chaos.chaos_cluster import CLI, REDIRECTED, TIME_FACTOR, ChaosCluster, Proxy, die_with_parent, until
 from tests.chaos.checks import longest_write_gap
 from tests.chaos.clients import Load
@@ -20,6 +20,7 @@ from tests.chaos.finale import PROGRESS_S, compare_digests, compare_replicas, re
 from tests.chaos.monitor import Monitor
 from tests.chaos.shards_backup import FOUNDERS, Archive, Backup, Replace, compare_restored, keys_of
 from tests.chaos.shards_passwords import Passwords
+from tests.chaos.upgrade import Upgrade
 from tests.harness.ports import HOST, reserve_ports
 from tests.harness.shards import SLOTS, shard_state
 
@@ -40,7 +41,7 @@ class Record:
 
     def __init__(self, cluster):
         own, *lines = (line.split() for line in shard_state(cluster)["record"].splitlines())
-        self.has_hidden_keys = own[3] != "0" or own[7] != "0"  # it trims, or imports
+        self.has_hidden_keys = own[3] != "0" or own[7] != "0"  # it cleans up, or imports
         self.shared_version = own[4]
         self.ranges = [tuple(map(int, words[1:5])) for words in lines if words[0] == "slots"]
 
@@ -86,7 +87,7 @@ class Operator:
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
-                env=REDIRECTED,
+                env=os.environ | REDIRECTED | {"RAFTKV_USER": self.shards.user or "", "RAFTKV_PASSWORD": self.shards.password or ""},
                 preexec_fn=die_with_parent,
             )
         return self.process
@@ -96,6 +97,12 @@ class Operator:
         while self.began:
             self.tick(begins_next=False)
             time.sleep(TICK_S)
+
+    def finish_joining(self):
+        """Returns when no change is half done, and each running shard has joined."""
+        if self.changes and self.changes[0][0] == "add":
+            self.tick()
+        self.finish_change()
 
     def tick(self, begins_next=True):
         if self.process is not None and self.process.poll() is not None:
@@ -248,13 +255,15 @@ class ShardArena(Arena):
 class Shards:
     """The part of a run (chaos.Run) that differs if there are several shards."""
 
-    user = password = None  # for the archiver
-
     def __init__(self, run, flags):
         self.run = run
         self.options = run.options
         self.flags = flags
         self.random = random.Random(self.options.seed)
+        self.security = login.Security(run.folder) if self.options.secure else None
+        # For the operator and the archiver.
+        self.user, self.password = (login.ADMIN, login.ADMIN_PASSWORD) if self.security else (None, None)
+        self.old_server = self.options.upgrade_from  # new shards begin with it until the upgrade is finished
         self.arenas = {}  # of the running shards, by number
         self.last_number = 0
         self.operator = Operator(self, self.options.seed + 1)
@@ -296,7 +305,8 @@ class Shards:
         flags = [*self.flags, f"--shard={number}", *flags]
         # A proxy knows a node only by its id, so ids differ between shards.
         places = {"first_id": 10 * number + 1, "first_port": self.ports.get(number, [None])[0]}
-        cluster = ChaosCluster(self.options.nodes, flags, home, Proxy(self.options.seed), **places)
+        cluster = ChaosCluster(self.options.nodes, flags, home, Proxy(self.options.seed), old_server=self.old_server, **places)
+        self.secure(cluster)
         cluster.probe = ("RAFT.SHARD", "STATE")
         for node in cluster.nodes:
             cluster.network.listen(node.id, node.port, Operator.id)
@@ -304,6 +314,14 @@ class Shards:
             shutil.copyfile(self.arenas[1].cluster.secret_file, cluster.secret_file)
         self.arenas[number] = ShardArena(self, number, cluster.__enter__())
         return cluster
+
+    def secure(self, cluster):
+        if self.security:
+            self.security.apply(cluster)
+
+    def prepare_to_finish_upgrade(self):
+        self.operator.finish_joining()
+        self.old_server = None
 
     def stop_shard(self, number):
         self.retire(self.arenas.pop(number))
@@ -347,7 +365,9 @@ class Shards:
         for _ in range(FOUNDERS):
             self.start_shard()
         self.change("create", *("%s:%d" % arena.cluster.nodes[0].address for arena in self.arenas.values()))
-        if {"backup", "replace"} & set(self.options.faults):
+        if self.security:
+            login.add_user(self.arenas[1].cluster)
+        if self.options.backup or {"backup", "replace"} & set(self.options.faults):
             self.archive = Archive(self)
             self.archive.start()
         if "password" in self.options.faults:
@@ -357,12 +377,17 @@ class Shards:
         steps = schedule.draw(self.options.seed, max(1.0, seconds - WARM_UP_S - LAST_S), kinds) if kinds else []
         load = self.load = Load(self, os.path.join(self.run.folder, "histories"), self.options.seed, seconds, False, shards=True)
         begin_ns, end = time.monotonic_ns(), time.monotonic() + seconds
+        upgrade = Upgrade(self.arenas.values, self.run.log_fault, self.prepare_to_finish_upgrade) if self.old_server else None
         try:
             time.sleep(WARM_UP_S)
             while time.monotonic() < end - LAST_S:
                 if not self.operator.changes:
                     self.next_cycle()
                 self.run_step(steps.pop(0) if steps else schedule.Step([], 0, 0.5), end - LAST_S, load)
+                if upgrade:
+                    upgrade.advance(1 - (end - time.monotonic()) / seconds)
+            if upgrade:
+                upgrade.advance(1)
             self.operator.kill()
             self.passwords.stop()
             load.finish(30 * TIME_FACTOR)
@@ -403,7 +428,7 @@ class Shards:
         for arena in self.arenas.values():
             arena.cluster.wait_leader(PROGRESS_S, agreed=True)
         self.change("abort")
-        record = until(self.settled, PROGRESS_S, "all shards have the same slot map and users, and none imports or trims")
+        record = until(self.settled, PROGRESS_S, "all shards have the same slot map and users, and none imports or cleans up")
         time.sleep(1.0)  # until all locks have expired
         by_owner = collections.defaultdict(list)
         for op in run.operations:

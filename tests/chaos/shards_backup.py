@@ -9,7 +9,7 @@ from tests.chaos.faults import Fault
 from tests.chaos.finale import PROGRESS_S, dataset
 from tests.chaos.shards_passwords import INTRUSION, PROBE_KEYS
 from tests.harness.archiver import Archiver, offline
-from tests.harness.shards import Deployment, shard_state
+from tests.harness.shards import ShardedCluster, shard_state
 
 FOUNDERS = 2  # these shards stay, and the clients know only their addresses
 
@@ -24,7 +24,7 @@ class Archive(Archiver):
     def catch_up(self, cluster):
         """Waits until the archive has all that this shard has committed."""
         index = int(cluster.wait_leader(PROGRESS_S).raft()["raft_commit_index"])
-        pattern = f"{self.directory}/*Z-{cluster.cluster_id()}"
+        pattern = f"{self.directory}/*Z-{cluster.shard_id()}"
         self.wait_for(index, max(until(lambda: glob.glob(pattern), 60, f"the archiver makes {pattern}")))
 
     def restore(self, out, *flags):
@@ -35,8 +35,8 @@ class Archive(Archiver):
         return glob.glob(f"{out}.*rdb")
 
     def restored_keys(self):
-        """The newest state of all shards, as a new deployment serves it."""
-        with Deployment(0, nodes=1, start_s=START_S) as copy:
+        """The newest state of all shards, as a new cluster serves it."""
+        with ShardedCluster(0, nodes=1, prepare=self.cluster.secure, start_s=START_S) as copy:
             for file in self.restore(f"{self.directory}-end"):
                 copy.start_shard(int(file.removesuffix(".rdb").rpartition("-")[2]), [f"--import_rdb={file}"])
             copy.create()

@@ -9,36 +9,44 @@ GOES_BACK = (False, True, False)
 
 
 class Upgrade:
-    def __init__(self, arena):
-        self.arena = arena
-        self.cluster = arena.cluster
+    def __init__(self, arenas, log, before_finish=lambda: None):
+        """`arenas` returns those of the running shards."""
+        self.arenas, self.log, self.before_finish = arenas, log, before_finish
         self.phase = 0
 
     def advance(self, part):
         """Does what is due when this part of the run is over, from 0 to 1. No fault may be active."""
         due = part * (len(GOES_BACK) + 1)
         while self.phase < len(GOES_BACK):
-            nodes = self.cluster.serving
-            for node in nodes[: int((due - self.phase) * len(nodes))]:
-                self.install(node, old=GOES_BACK[self.phase])
-            reply = self.cluster.call(*NEW_WRITE)
-            if not isinstance(reply, ErrorReply):
-                raise AssertionError(f"a new command was accepted before the upgrade was finished: {reply}")
+            for arena in self.arenas():
+                nodes = arena.cluster.serving
+                for node in nodes[: int((due - self.phase) * len(nodes))]:
+                    self.install(arena, node, old=GOES_BACK[self.phase])
+            if self.accepts_new_write():
+                raise AssertionError("a new command was accepted before the upgrade was finished")
             if due < self.phase + 1:
                 return
             self.phase += 1
             if self.phase == len(GOES_BACK):
                 self.finish()
 
-    def install(self, node, old):
+    def accepts_new_write(self):
+        """Asks each shard, because the key's slot may have moved."""
+        return not all(isinstance(arena.cluster.wait_leader(30).call(*NEW_WRITE), ErrorReply) for arena in self.arenas())
+
+    @staticmethod
+    def install(arena, node, old):
         if node.old == old:
             return
-        self.arena.log(f"{self.arena.title(node)} gets the {'old' if old else 'new'} release")
+        arena.log(f"{arena.title(node)} gets the {'old' if old else 'new'} release")
         node.terminate()
         node.old = old
-        self.arena.bring_up([node])
+        arena.bring_up([node])
 
     def finish(self):
-        until(lambda: self.cluster.call("RAFT.UPGRADE", "FINISH") == "OK", 30, "the end of the upgrade")
-        until(lambda: isinstance(self.cluster.call(*NEW_WRITE), int), 30, "a new command")
-        self.arena.log("the upgrade is finished")
+        self.before_finish()
+        cluster = next(iter(self.arenas())).cluster
+        # The leaders may not have heard the version of the last restarted node yet.
+        until(lambda: cluster.run_cli("upgrade", "finish").returncode == 0, 30, "the end of the upgrade", pause=0.5)
+        until(self.accepts_new_write, 30, "a new command")
+        self.log("the upgrade is finished")

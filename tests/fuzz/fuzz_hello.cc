@@ -30,7 +30,7 @@ Hello member() {
   hello.node_id = 1;
   hello.target_id = 2;
   hello.incarnation = 77;
-  hello.cluster_id = "cluster";
+  hello.shard_id = "cluster";
   hello.peer_host = "10.0.0.1";
   hello.peer_port = 7101;
   hello.claim.emplace();

@@ -21,9 +21,10 @@ from tests.harness.wire import Connection, ConnectionLost, ErrorReply, moved_to
 
 ROOT = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", ".."))
 BUILD_DIR = os.path.abspath(os.environ.get("RAFTKV_BUILD_DIR", os.path.join(ROOT, "build")))
-SERVER = os.path.join(BUILD_DIR, "raftkv-server")
+INSTALLED = os.path.join(BUILD_DIR, os.environ.get("RAFTKV_RELEASE", ""))  # "next" in an upgrade under faults
+SERVER = os.path.join(INSTALLED, "raftkv-server")
 NEXT_SERVER = os.path.join(BUILD_DIR, "raftkv-server-next")  # has one more cluster version, and the command NEXT.INCR
-CLI = os.path.join(BUILD_DIR, "raftkv-cli")
+CLI = os.path.join(INSTALLED, "raftkv-cli")
 SCRIPTS = os.path.join(ROOT, "scripts")
 # Builds with a sanitizer are slower, so every time limit is multiplied by this.
 TIME_FACTOR = float(os.environ.get("RAFTKV_TIME_FACTOR", "1"))
@@ -113,7 +114,7 @@ class Node:
             f"--listen={self.host}:{self.port}",
             f"--peer_listen={self.host}:{self.peer_port}",
             *(
-                ["--join", f"--cluster_id={self.cluster.cluster_id()}"]
+                ["--join", f"--shard_id={self.cluster.shard_id()}"]
                 if self.join
                 else [f"--cluster={self.cluster.members}"]
             ),
@@ -278,7 +279,7 @@ class Cluster:
         self.sentinel = sentinel  # and a Sentinel port
         self.password = password  # the password of the nodes, which the tests also use
         self.user = None  # if a test sets it, `password` is that of this user
-        self.known_cluster_id = None
+        self.known_shard_id = None
         self.probe = ("GET", "leader-probe")  # a read that a leader answers once it serves
         if home is None:
             root = os.environ.get("RAFTKV_TEST_DIR", os.path.join(BUILD_DIR, "integration"))
@@ -308,10 +309,10 @@ class Cluster:
         with open(self.password_file, "w") as file:
             file.writelines(password + "\n" for password in passwords)
 
-    def cluster_id(self):
-        if self.known_cluster_id is None:
-            self.known_cluster_id = self.nodes[0].raft()["raft_cluster_id"]
-        return self.known_cluster_id
+    def shard_id(self):
+        if self.known_shard_id is None:
+            self.known_shard_id = self.nodes[0].raft()["raft_shard_id"]
+        return self.known_shard_id
 
     def new_node(self, node_id, port=None):
         """Makes and starts a node that waits to be added. It uses one of the spare ports (`spare`), or that of a

@@ -39,9 +39,9 @@ class Writer:
     """A later write must not hide a difference. So each list of calls gets its own database, and RAFT.ONCE makes
     each reply a part of the digest."""
 
-    def __init__(self, cluster, seed):
+    def __init__(self, cluster, seed, first_database=0):
         self.seeds = itertools.count(seed)
-        self.databases = itertools.cycle(range(DATABASES))
+        self.databases = itertools.cycle(range(first_database, DATABASES))
         with cluster.wait_leader().connect() as connection:
             commands = [command for command in read_commands(connection) if not command.words[0].startswith(NOT_SENT)]
         self.writes = [command for command in commands if "write" in command.flags and "blocking" not in command.flags]

@@ -1,4 +1,4 @@
-"""Several clusters that are the shards of one deployment."""
+"""Several Raft groups that are the shards of one cluster."""
 
 import contextlib
 import json
@@ -26,11 +26,12 @@ def grant_token(cluster):
     return next(line.split()[3] for line in state["record"].splitlines() if line.startswith(f"shard {state['number']} "))
 
 
-class Deployment:
+class ShardedCluster:
     """Starts `shards` clusters of `nodes` nodes, and joins them with equal shares of the slots. Use it as a context
     manager. `options` are those of Cluster."""
 
-    def __init__(self, shards, nodes=3, flags=(), **options):
+    def __init__(self, shards, nodes=3, flags=(), prepare=lambda shard: None, **options):
+        self.prepare = prepare  # called before the nodes of a shard start
         self.count, self.size, self.flags, self.options = shards, nodes, list(flags), options
         self.shards = {}  # by number
         self._running = contextlib.ExitStack()
@@ -51,6 +52,7 @@ class Deployment:
         """Starts a cluster that waits to be joined as this shard."""
         cluster = Cluster(nodes or self.size, [*self.flags, f"--shard={number}", *flags], **self.options)
         cluster.probe = ("RAFT.SHARD", "STATE")
+        self.prepare(cluster)
         if self.shards:
             shutil.copyfile(next(iter(self.shards.values())).secret_file, cluster.secret_file)
         self.shards[number] = self._running.enter_context(cluster)
@@ -111,8 +113,8 @@ class Deployment:
 class Mover(BackgroundCli):
     """raftkv-cli shards in the background."""
 
-    def __init__(self, owner, deployment, *args):
-        first = next(iter(deployment.shards.values()))
+    def __init__(self, owner, sharded, *args):
+        first = next(iter(sharded.shards.values()))
         super().__init__(owner, first, "shards", *args, f"--timeout_ms={round(10_000 * TIME_FACTOR)}", "--spool_dir", first.home)
 
     def finish(self):

@@ -356,7 +356,7 @@ class Operation(ChartTest):
         keep_down("raftkv-0")
         until(lambda: not self.info(0), PATIENCE_S, "a pod is down", pause=1)
         upgrade('image.tag="2"', "settings.maxclients=5000", "leaderPriorities=[10, 90]")
-        until(lambda: run("kubectl", "logs", "raftkv-2").count("the quorum needs it") >= 3, PATIENCE_S, "the pod waits", pause=2)
+        until(lambda: run("kubectl", "logs", "raftkv-2").count("is needed for the quorum") >= 3, PATIENCE_S, "the pod waits", pause=2)
         self.assertEqual(self.writer.call("SET", "still", "served"), "OK")
         delete_pods("raftkv-0")
         self.check("a rolling upgrade that began with a pod down")
@@ -366,7 +366,7 @@ class Operation(ChartTest):
         secrets = [get("secret", name)["data"] for name in ("raftkv-auth", "raftkv-tls", "raftkv-client-tls")]
         uninstall()
         refusal = run("helm", "install", "raftkv", CHART, "--values", self.values, "--set=restore.claim=raftkv-backup", check=False)
-        self.assertIn("does not replace data unasked", refusal)
+        self.assertIn("does not replace existing data", refusal)
         run("helm", "install", "raftkv", CHART, "--values", self.values)
         self.check("uninstalled and installed")
         self.assertEqual([get("secret", name)["data"] for name in ("raftkv-auth", "raftkv-tls", "raftkv-client-tls")], secrets)
@@ -409,44 +409,44 @@ class Recovery(ChartTest):
             self.assertNotEqual(self.writer.call("SET", "k", "v", address=(f"raftkv-{number}.{PODS}", 6379)), "OK")
 
     def test_a_lost_quorum_keeps_every_entry_of_the_survivor(self):
-        self.assertIn("needs no recovery", self.follow_page("Go on with one node", check=False))
-        self.assertIn("can't be asked", self.follow_page("Go on with one node", {"--set ": "--set auth.user=nobody,"}, check=False))
+        self.assertIn("does not need recovery", self.follow_page("Recover from one node", check=False))
+        self.assertIn("shard ID could not be read", self.follow_page("Recover from one node", {"--set ": "--set auth.user=nobody,"}, check=False))
         self.pause_until_replicated()
         delete_with_volumes(0, 1)
         delete_pods("raftkv-2", "--grace-period=1")  # it forgets which of its entries are committed
         self.check_nobody_serves("force_new_cluster")
         until(lambda: self.info(2), PATIENCE_S, "the survivor answers", pause=1)
-        wrong_pod = self.follow_page("Go on with one node", {"survivor=raftkv-2": "survivor=raftkv-0"}, check=False)
-        self.assertIn("raftkv-0 does not have the data", wrong_pod)
-        self.follow_page("Go on with one node")
+        wrong_pod = self.follow_page("Recover from one node", {"survivor=raftkv-2": "survivor=raftkv-0"}, check=False)
+        self.assertIn("raftkv-0 does not hold data", wrong_pod)
+        self.follow_page("Recover from one node")
         self.check("a lost quorum")
 
-        recovered = self.info(2)["raft_cluster_id"]
+        recovered = self.info(2)["raft_shard_id"]
         delete_pods("raftkv-2")
         self.check("the survivor restarted with the same values")
-        self.assertEqual(self.info(2)["raft_cluster_id"], recovered)
+        self.assertEqual(self.info(2)["raft_shard_id"], recovered)
         self.verify_backup()
 
     def test_volumes_that_come_back_after_a_recovery_do_not_revive_the_old_cluster(self):
         self.pause_until_replicated()
-        old = self.info(2)["raft_cluster_id"]
+        old = self.info(2)["raft_shard_id"]
         keep_down("raftkv-0")
         keep_down("raftkv-1")
         until(lambda: self.info(2).get("raft_leader_id") == "0", PATIENCE_S, "the quorum is lost", pause=1)
-        self.follow_page("Go on with one node", {" --wait": ""})
-        until(lambda: self.info(2).get("raft_cluster_id", old) != old, PATIENCE_S, "the survivor is a new cluster", pause=1)
+        self.follow_page("Recover from one node", {" --wait": ""})
+        until(lambda: self.info(2).get("raft_shard_id", old) != old, PATIENCE_S, "the survivor is a new cluster", pause=1)
         self.writer.wanted.set()
         delete_pods("raftkv-0", "raftkv-1")
         self.check("a quorum of old volumes came back")
         for pod in ("raftkv-0", "raftkv-1"):
-            self.assertIn(old, run("kubectl", "exec", pod, "--", "grep", "-am1", "cluster_id", "/data/raftkv/removed-1/IDENTITY"))
+            self.assertIn(old, run("kubectl", "exec", pod, "--", "grep", "-am1", "shard_id", "/data/raftkv/removed-1/IDENTITY"))
 
     def test_going_back_in_time_keeps_the_old_data(self):
         self.pause_until_backed_up()  # a time before the first snapshot can't be restored
         moment = datetime.datetime.now(datetime.UTC).strftime("%Y-%m-%d %H:%M:%S.%fZ")
         until(lambda: self.writer.call("DEL", "written") == 1, PATIENCE_S, "the mistake is made", pause=1)
         self.pause_until_backed_up()
-        self.follow_page("Go back in time", {"2027-01-31 12:00:00Z": moment})
+        self.follow_page("Roll back to a point in time", {"2027-01-31 12:00:00Z": moment})
         self.check("back in time")
         for number in range(3):
             self.assertIn("IDENTITY", run("kubectl", "exec", f"raftkv-{number}", "--", "ls", "/data/raftkv/removed-1"))
@@ -566,7 +566,7 @@ class SecondShard(ShardedChartTest):
         self.pause_until_replicated("raftkv-s2")
         delete_with_volumes("s2-0", "s2-1")
         until(lambda: self.info(2, "raftkv-s2").get("raft_leader_id") == "0", PATIENCE_S, "the quorum is lost", pause=1)
-        self.follow_page("Go on with one node", {"raftkv-2": "raftkv-s2-2"})
+        self.follow_page("Recover from one node", {"raftkv-2": "raftkv-s2-2"})
         self.check("a lost quorum of one shard")
         self.verify_backup()
         self.pass_helm_test()

@@ -70,24 +70,24 @@ class Template(unittest.TestCase):
         self.assertEqual(done.returncode, 0, done.stdout)
 
     def test_what_would_differ_at_each_rendering_is_refused(self):
-        self.assertRegex(template({"tls.mode": "require"}).stderr, "Set bootstrap: false.*; auth.existingSecret; tls.existingSecret")
-        self.assertIn("Set bootstrap", template(DECLARED | {"bootstrap": True}).stderr)
+        self.assertRegex(template({"tls.mode": "require"}).stderr, r"values: bootstrap \(false.*; auth.existingSecret; tls.existingSecret")
+        self.assertIn("Set the following values: bootstrap", template(DECLARED | {"bootstrap": True}).stderr)
         values = EVERYTHING | {"bootstrap": in_hours(1), "restore.from": "s3://bucket/path"}
         self.assertEqual(render(values), render(values))
 
     def test_mistakes_are_refused_with_the_name_of_the_value(self):
         for values, message in (
-            ({"bootstrap": in_hours(25)}, "more than a day ahead"),
-            ({"recovery.survivor": "raftkv-3"}, "recovery.survivor is one of raftkv-0"),
-            ({"recovery.survivor": "raftkv-2"}, "needs the cluster's id"),
-            ({"restore.until": "2027-01-31 12:00:00Z"}, "need an archive"),
-            ({"restore.from": "dump.rdb", "restore.beforeIndex": 5}, "need an archive"),
-            ({"bootstrap": in_hours(1), "restore.claim": "c", "recovery": {"survivor": "raftkv-0", "oldCluster": "a" * 40}}, "not with both"),
-            (EVERYTHING | {"tls.existingClientSecret": ""}, "set tls.existingClientSecret"),
-            ({"shards": 2, "recovery": {"survivor": "raftkv-0 raftkv-s2-1", "oldCluster": "a" * 40}}, "needs the cluster's id"),
-            ({"recovery": {"survivor": "raftkv-0 raftkv-1", "oldCluster": f"{'a' * 40} {'b' * 40}"}}, "two pods of one shard"),
+            ({"bootstrap": in_hours(25)}, "at most one day in the future"),
+            ({"recovery.survivor": "raftkv-3"}, "recovery.survivor must be one of raftkv-0"),
+            ({"recovery.survivor": "raftkv-2"}, "requires the old shard ID"),
+            ({"restore.until": "2027-01-31 12:00:00Z"}, "require an archive"),
+            ({"restore.from": "dump.rdb", "restore.beforeIndex": 5}, "require an archive"),
+            ({"bootstrap": in_hours(1), "restore.claim": "c", "recovery": {"survivor": "raftkv-0", "oldCluster": "a" * 40}}, "cannot be used together"),
+            (EVERYTHING | {"tls.existingClientSecret": ""}, "Set tls.existingClientSecret"),
+            ({"shards": 2, "recovery": {"survivor": "raftkv-0 raftkv-s2-1", "oldCluster": "a" * 40}}, "requires the old shard ID"),
+            ({"recovery": {"survivor": "raftkv-0 raftkv-1", "oldCluster": f"{'a' * 40} {'b' * 40}"}}, "two pods from the same shard"),
             ({"shards": 2, "bootstrap": in_hours(1), "restore.from": "dump.rdb"}, "only one shard"),
-            ({"settings.shard": 2}, "set shards"),
+            ({"settings.shard": 2}, "set the shards value"),
             ({"auth.user": "backup"}, "/auth/user|auth.user"),
             ({"backup.to": "/a/directory/in/the/pod"}, "/backup/to|backup.to"),
         ):
@@ -116,7 +116,7 @@ class Template(unittest.TestCase):
         self.assertEqual(endpoint["tlsConfig"]["keySecret"]["name"], "client")
 
     def test_the_charts_users_are_the_ready_users(self):
-        (ready,) = blocks_of("security.md", "Ready users")
+        (ready,) = blocks_of("security.md", "Recommended users")
         rules = re.findall(r"^ACL SETUSER (monitoring|backup) on >PASSWORD (.*)", ready, re.MULTILINE)
         self.assertEqual((CHART / "files/users").read_text().splitlines(), [" ".join(rule) for rule in rules])
 
@@ -154,6 +154,8 @@ class Template(unittest.TestCase):
                 self.assertEqual(selected(selector["matchLabels"]), [name])
             self.assertIn(f"PEERS={name}-0.raftkv-pods.", objects["ConfigMap", name]["data"]["cluster.env"])
         self.assertIn("\nshard = 3\n", templates["raftkv-s3"]["metadata"]["annotations"]["raftkv/raftkv.conf"])
+        settings = [templates[name]["metadata"]["annotations"]["raftkv/raftkv.conf"] for name in names]
+        self.assertEqual(len({line for each in settings for line in each.splitlines() if line.startswith("cluster_name = ")}), 1)
         for service in ("raftkv", "raftkv-cluster", "raftkv-pods"):
             self.assertEqual(selected(objects["Service", service]["spec"]["selector"]), names)
         self.assertEqual([each["args"] for each in pods(objects)["backup"]["containers"]], [["--shard=1"], ["--shard=2"], ["--shard=3"]])
@@ -177,10 +179,10 @@ class Template(unittest.TestCase):
         with tempfile.TemporaryDirectory() as home:
             data = Path(home, "raftkv")
             data.mkdir()
-            (data / "IDENTITY").write_text(f"cluster_id {old}\n")
+            (data / "IDENTITY").write_text(f"shard_id {old}\n")
 
             def forces_at_start(exit_code):
-                server = f'exec_server() {{ echo "$@"; echo cluster_id {new} >"$data/IDENTITY"; exit {exit_code}; }}'
+                server = f'exec_server() {{ echo "$@"; echo shard_id {new} >"$data/IDENTITY"; exit {exit_code}; }}'
                 script = "\n".join([functions.replace("/data/raftkv", str(data)), server, "leave_old_cluster"])
                 environment = os.environ | {"RELEASE": "raftkv", "POD_NAME": "raftkv-2", "SURVIVOR": "raftkv-2", "OLD_CLUSTER": old}
                 done = subprocess.run(["sh", "-c", script], env=environment, capture_output=True, text=True, timeout=60)

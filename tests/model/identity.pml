@@ -12,7 +12,7 @@
  * tests/unit/server/shard has them.
  *
  * Each of these switches takes one rule out of the design:
- *   IDENTITY_BY_CLUSTER_ID  a group takes each entry with its cluster id for its own
+ *   IDENTITY_BY_SHARD_ID  a group takes each entry with its cluster id for its own
  *   GUARD_IN_CLI            the shards grant a number although they still hear its holder
  *   TRUST_UNLISTED          the gossip of a group that is not listed counts
  *   TRUST_RELAYS            a shard takes a slot when anybody says that it was handed off
@@ -114,7 +114,7 @@ inline learn_slot(g, news, sender) {
 inline receive(g, news, from) {
   if
   :: g >= ORIGINAL && news.grant > map[g].grant ->
-#ifdef IDENTITY_BY_CLUSTER_ID
+#ifdef IDENTITY_BY_SHARD_ID
     map[g].grant = news.grant;
 #else
     attached[g] = false;
@@ -235,7 +235,7 @@ end:
       a = 0; b = 0
     }
 
-  /* --- the mover: MIGRATE, LEARN and IMPORT; HANDOFF */
+  /* --- the mover: FENCE, LEARN and IMPORT; HANDOFF */
   :: atomic {
       source == NOBODY && moves < MOVES_MAX ->
       any_group(a); any_group(b);

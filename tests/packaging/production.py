@@ -82,12 +82,12 @@ class Trial:
         for node in self.nodes:
             node.shell(start)
         self.wait_well()
-        expect(self.nodes[1].shell(commands_in(session)), "3 of 3 nodes answer", "OK\n")
-        until(lambda: "3 of 3 nodes answer" in self.nodes[0].shell("systemctl status raftkv"), 30, "systemd has the status", 0.5)
+        expect(self.nodes[1].shell(commands_in(session)), "3 of 3 nodes are reachable", "OK\n")
+        until(lambda: "3 of 3 nodes are reachable" in self.nodes[0].shell("systemctl status raftkv"), 30, "systemd has the status", 0.5)
 
     def add_users(self):
         log_in, profile, session = step("Users")
-        (users,) = blocks_of("security.md", "Ready users")
+        (users,) = blocks_of("security.md", "Recommended users")
         self.passwords = {name: secrets.token_hex(32) for name in re.findall(r"SETUSER (\w+) on", users)}
         users = re.sub(r"(SETUSER (\w+) on >)PASSWORD", lambda found: found[1] + self.passwords[found[2]], users)
         assert self.nodes[0].shell(log_in, typed=users).split() == ["OK"] * users.count("\n")
@@ -104,7 +104,7 @@ class Trial:
     def wait_well(self):
         def well():
             code, said = self.nodes[0].try_shell("raftkv-cli doctor")
-            return code == 0 and "3 of 3 nodes answer" in said
+            return code == 0 and "3 of 3 nodes are reachable" in said
 
         until(well, 120, "the doctor is content", 0.5)
 
@@ -127,9 +127,9 @@ class Trial:
         # The file has the addresses of this example, so there is nothing to edit.
         _edit, start, look, verify = commands.splitlines()
         machine.shell(start)
-        until(lambda: "restores" in machine.try_shell(look)[1], 120, "the archive has a snapshot", 0.5)
+        until(lambda: "covers    " in machine.try_shell(look)[1], 120, "the archive has a snapshot", 0.5)
         machine.shell(verify + "\nsystemctl is-active raftkv-backup-verify.timer")
-        expect(machine.shell("journalctl -u raftkv-backup-verify"), "is the cluster's")
+        expect(machine.shell("journalctl -u raftkv-backup-verify"), "matches the cluster's")
         self.wait_well()
         return machine
 
@@ -151,15 +151,15 @@ class Trial:
         edit_settings(node, "maxclient = 5000\n")
         assert node.try_shell("systemctl reload raftkv")[0] != 0
         until(lambda: "did you mean maxclients" in node.shell("journalctl -u raftkv -p err"), 30, "the journal has the error", 0.5)
-        assert "runs release" not in node.shell("journalctl -u raftkv -p warning")
-        until(lambda: "refused a reload" in self.nodes[1].try_shell("raftkv-cli doctor")[1], 30, "the doctor knows", 0.5)
+        assert "is running release" not in node.shell("journalctl -u raftkv -p warning")
+        until(lambda: "could not reload" in self.nodes[1].try_shell("raftkv-cli doctor")[1], 30, "the doctor knows", 0.5)
         assert node.shell(MAIN_PID) == pid
         assert node.try_shell("systemctl restart raftkv")[0] != 0
         edit_settings(node, "maxclients = 5000\nlog_format = json\n", without=["maxclient"])
         node.shell("systemctl start raftkv && systemctl reload raftkv")
         self.wait_well()
         lines = node.shell(f"journalctl -o cat _PID=$({MAIN_PID})").splitlines()
-        assert any("runs release" in json.loads(line)["message"] for line in lines), lines
+        assert any("is running release" in json.loads(line)["message"] for line in lines), lines
 
     def try_watchdog(self):
         print("== a node that hangs", flush=True)
@@ -205,21 +205,21 @@ class Trial:
         self.close_ports([new])
         self.log_in(new, lost.profile)
         lines, session = step("Replace a machine")
-        cluster_id = re.search(r"cluster id: (\w+)", self.nodes[0].shell("raftkv-cli members list"))[1]
-        edit_settings(new, re.sub(r"\b[0-9a-f]{40}\b", cluster_id, lines), without=["cluster"])
+        shard_id = re.search(r"shard ID: (\w+)", self.nodes[0].shell("raftkv-cli members list"))[1]
+        edit_settings(new, lines.replace("SHARD_ID", shard_id), without=["cluster"])
         new.shell("systemctl enable --now raftkv")
-        expect(self.nodes[0].shell(commands_in(session)), "node 4 votes in place of node 3")
+        expect(self.nodes[0].shell(commands_in(session)), "node 4 has replaced node 3 as a voter")
         self.wait_well()
         self.write_and_check(new)
 
     def add_shard(self, archive):
         """On the machines of shard 1, whose settings it copies."""
-        settings, start, session = step("More shards")
+        settings, start, session = step("Adding shards")
         for node in self.nodes:
             rules = node.root / "etc/nftables.conf"
             rules.write_text(rules.read_text().replace(" 17001 ", " { 17001, 17002 } ").replace(" 7001,", " 7001, 7002,"))
             node.shell(settings + "systemctl reload nftables\n" + start)
-        expect(self.nodes[0].shell(commands_in(session)), "Shard 2 serves")
+        expect(self.nodes[0].shell(commands_in(session)), "Shard 2 is serving")
         shards = json.loads(self.nodes[0].shell("raftkv-cli shards --json"))["shards"]
         assert [(shard["slot_count"], shard["keys"] > 0) for shard in shards] == [(8192, True)] * 2, shards
         self.nodes[1].cut_power()

@@ -41,10 +41,10 @@ SimNode* NamedCluster::replica_of(size_t machine) const {
   return machines_[machine].joiner ? machines_[machine].directory->node.get() : nullptr;
 }
 
-std::optional<size_t> NamedCluster::machine_of(const std::string& cluster_id, uint64_t id) const {
+std::optional<size_t> NamedCluster::machine_of(const std::string& shard_id, uint64_t id) const {
   for (size_t i = 0; i < kMachines; ++i) {
     const storage::Identity& identity = machines_[i].directory->identity;
-    if (identity.cluster_id == cluster_id && identity.node_id == id) return i;
+    if (identity.shard_id == shard_id && identity.node_id == id) return i;
   }
   return std::nullopt;
 }
@@ -86,21 +86,21 @@ bool NamedCluster::reaches(size_t from, size_t to) {
 }
 
 // The handshake keeps clusters apart, and an id belongs to one directory: see enroll().
-void NamedCluster::route(size_t from, const std::string& cluster_id, raft::Message message) {
+void NamedCluster::route(size_t from, const std::string& shard_id, raft::Message message) {
   world_.after(delay_us(), [=, this, message = std::move(message)] {
-    const auto to = machine_of(cluster_id, message.to);
+    const auto to = machine_of(shard_id, message.to);
     if (to && reaches(from, *to)) replica_of(*to)->deliver(message);
   });
 }
 
-void NamedCluster::carry(size_t from, const std::string& cluster_id, SnapshotTransfer transfer) {
+void NamedCluster::carry(size_t from, const std::string& shard_id, SnapshotTransfer transfer) {
   constexpr uint64_t kTimeoutUs = 2'000'000;
   const auto end = [done = transfer.done, ended = std::make_shared<bool>()](raft::Index index) {
     if (!std::exchange(*ended, true)) done(index);
   };
   world_.after(kTimeoutUs, [end] { end(0); });
   world_.after(delay_us(), [=, this] {
-    const auto to = machine_of(cluster_id, transfer.to);
+    const auto to = machine_of(shard_id, transfer.to);
     if (to && reaches(from, *to)) replica_of(*to)->receive_snapshot(transfer, end);
   });
 }
@@ -144,7 +144,7 @@ server::JoinHandler NamedCluster::handler(size_t machine) const {
 
 server::Joiner::Answer NamedCluster::answer(size_t machine, const std::string& join_request) {
   const server::NodeDescription asker = server::decode_join_request(join_request).value();
-  machines_[machine].joiner->on_cluster_seen(asker.cluster_id);
+  machines_[machine].joiner->on_cluster_seen(asker.shard_id);
   const auto result = handler(machine).handle(asker);
   if (!result.changes.empty()) {
     replica_of(machine)->enqueue([=, this] {
@@ -180,7 +180,7 @@ void NamedCluster::decide(size_t index, const Answers& answers) {
 }
 
 void NamedCluster::enroll(size_t machine, storage::Identity identity) {
-  if (!ids_[identity.cluster_id].insert(identity.node_id).second) {
+  if (!ids_[identity.shard_id].insert(identity.node_id).second) {
     throw std::runtime_error(fmt::format("two directories have the id {}", identity.node_id));
   }
   totals_.clusters_stored = ids_.size();
@@ -191,8 +191,8 @@ void NamedCluster::enroll(size_t machine, storage::Identity identity) {
   Directory& directory = *machines_[machine].directory;
   directory.node = std::make_unique<SimNode>(
       world_, trace_, identity.node_id, std::vector<server::Member>(), profile,
-      std::bind_front(&NamedCluster::route, this, machine, identity.cluster_id),
-      std::bind_front(&NamedCluster::carry, this, machine, identity.cluster_id));
+      std::bind_front(&NamedCluster::route, this, machine, identity.shard_id),
+      std::bind_front(&NamedCluster::carry, this, machine, identity.shard_id));
   directory.node->enroll(identity);
   directory.node->after_turn = std::bind_front(&NamedCluster::after_turn, this);
   directory.identity = std::move(identity);
@@ -202,11 +202,11 @@ void NamedCluster::enroll(size_t machine, storage::Identity identity) {
 
 void NamedCluster::after_turn(SimNode& node) {
   const server::Consensus& core = node.replica().consensus();
-  if (core.is_leader() && cluster_id_.empty()) cluster_id_ = node.cluster_id();
-  if (core.is_leader() && cluster_id_ != node.cluster_id()) {
+  if (core.is_leader() && shard_id_.empty()) shard_id_ = node.shard_id();
+  if (core.is_leader() && shard_id_ != node.shard_id()) {
     throw std::runtime_error("a second cluster has a leader");
   }
-  if (cluster_id_ != node.cluster_id()) return;
+  if (shard_id_ != node.shard_id()) return;
   const raft::MembershipAt& at = core.membership();
   if (at.index <= core.commit_index()) committed_members_ = std::max(committed_members_, at.index);
   std::erase_if(in_force_, [this](const auto& one) { return one.index < committed_members_; });
@@ -248,7 +248,7 @@ std::string NamedCluster::unhealed(size_t count) {
   if (acknowledged_.size() == wanted.size()) return "no write is acknowledged";
   for (size_t i = 0; i < count; ++i) {
     SimNode* const node = replica_of(i);
-    if (node == nullptr || node->cluster_id() != cluster_id_ ||
+    if (node == nullptr || node->shard_id() != shard_id_ ||
         node->membership().self != server::MembershipState::kVoter ||
         node->members().size() != count) {
       return fmt::format("pod-{} is not one of {} voters", i, count);
@@ -265,7 +265,7 @@ std::string NamedCluster::unhealed(size_t count) {
 
 bool NamedCluster::keeps_quorum(const raft::Membership& membership, size_t without) const {
   const auto has_disk = [&](uint64_t id) {
-    return machine_of(cluster_id_, id).value_or(without) != without;
+    return machine_of(shard_id_, id).value_or(without) != without;
   };
   const auto enough = [&](const std::vector<raft::NodeId>& voters) {
     return voters.empty() ||
@@ -279,10 +279,10 @@ bool NamedCluster::keeps_quorum(const raft::Membership& membership, size_t witho
 
 bool NamedCluster::may_wipe(size_t machine) {
   // One founder of three, while it is not known yet which cluster will get a quorum.
-  if (cluster_id_.empty()) return !std::exchange(wiped_early_, true);
+  if (shard_id_.empty()) return !std::exchange(wiped_early_, true);
   bool other_founder = false;
   for (size_t i = 0; i < kFounders; ++i) {
-    other_founder |= i != machine && machines_[i].directory->identity.cluster_id == cluster_id_;
+    other_founder |= i != machine && machines_[i].directory->identity.shard_id == shard_id_;
   }
   return (other_founder || !bootstrap_) && std::ranges::all_of(in_force_, [&](const auto& at) {
            return keeps_quorum(at.membership, machine);
@@ -312,12 +312,12 @@ void NamedCluster::random_fault() {
   const size_t machine = random.below(kMachines);
   if (random.chance(0.5)) start(machine);
   if (random.chance(0.03)) crash(machine);
-  if (random.chance(cluster_id_.empty() ? 0.1 : 0.04) && may_wipe(machine)) wipe(machine);
+  if (random.chance(shard_id_.empty() ? 0.1 : 0.04) && may_wipe(machine)) wipe(machine);
   if (random.chance(0.2) && machine >= kFounders) remove(machine);
   if (random.chance(0.003)) {
     for (size_t i = 0; i < kMachines; ++i) crash(i);
   }
-  if (random.chance(0.005) && !cluster_id_.empty()) bootstrap_ = false;
+  if (random.chance(0.005) && !shard_id_.empty()) bootstrap_ = false;
   if (random.chance(0.06)) cut_.clear();
   if (!random.chance(0.04)) return;
   for (size_t other = 0; other < kMachines; ++other) {
@@ -334,7 +334,7 @@ void NamedCluster::heal() {
   pass(5'000'000);
   // Neither a removed node nor one that has heard of a cluster changes its mind while it runs.
   for (size_t i = 0; i < kMachines; ++i) {
-    if (cluster_id_.empty() || machines_[i].was_removed) crash(i);
+    if (shard_id_.empty() || machines_[i].was_removed) crash(i);
   }
   for (size_t i = 0; i < kMachines; ++i) start(i);
 }

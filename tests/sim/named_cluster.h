@@ -73,7 +73,7 @@ class NamedCluster {
 
   Directory* new_directory();
   SimNode* replica_of(size_t machine) const;  // null unless it runs
-  std::optional<size_t> machine_of(const std::string& cluster_id, uint64_t id) const;
+  std::optional<size_t> machine_of(const std::string& shard_id, uint64_t id) const;
   uint64_t delay_us();
   bool reaches(size_t from, size_t to);
 
@@ -82,8 +82,8 @@ class NamedCluster {
   server::JoinHandler handler(size_t machine) const;
   void decide(size_t machine, const Answers& answers);
   void enroll(size_t machine, storage::Identity identity);
-  void route(size_t from, const std::string& cluster_id, raft::Message message);
-  void carry(size_t from, const std::string& cluster_id, SnapshotTransfer transfer);
+  void route(size_t from, const std::string& shard_id, raft::Message message);
+  void carry(size_t from, const std::string& shard_id, SnapshotTransfer transfer);
   void after_turn(SimNode& node);
   void write_tick();
 
@@ -99,7 +99,7 @@ class NamedCluster {
   bool bootstrap_ = true;
   bool faults_ = false;
   bool wiped_early_ = false;
-  std::string cluster_id_;                         // of the cluster that has had a leader
+  std::string shard_id_;                           // of the cluster that has had a leader
   raft::Index committed_members_ = 0;              // the index of the newest committed membership
   std::vector<raft::MembershipAt> in_force_;       // on some node, at some time
   std::map<std::string, std::set<uint64_t>> ids_;  // that were stored, by cluster

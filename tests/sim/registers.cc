@@ -2,12 +2,10 @@
 
 #include <fmt/format.h>
 
-#include "tests/check/checker.h"
-#include "tests/check/report.h"
+#include "tests/linearizability/checker.h"
+#include "tests/linearizability/report.h"
 
 namespace raftkv::sim {
-
-namespace check = client::check;
 
 namespace {
 
@@ -26,30 +24,30 @@ size_t RegisterHistory::begin(uint64_t client, Kind kind, const std::string& key
   const auto [it, fresh] = keys_.emplace(key, static_cast<uint32_t>(history_.keys.size()));
   if (fresh) {
     history_.keys.push_back(key);
-    history_.initial.push_back(check::kAbsent);
+    history_.initial.push_back(linearizability::kAbsent);
   }
-  check::Action action{.kind = kind, .key = it->second};
+  linearizability::Action action{.kind = kind, .key = it->second};
   if (kind != Kind::kGet && kind != Kind::kDel) action.value = history_.cells.string(value);
-  if (kind == Kind::kCas) action.expect = check::kAbsent;
+  if (kind == Kind::kCas) action.expect = linearizability::kAbsent;
   const size_t number = history_.operations.size();
   history_.operations.push_back({.client = static_cast<int64_t>(client),
                                  .call = static_cast<int64_t>(world_.now_us()) * 1000,
                                  .line = static_cast<uint32_t>(number + 1),
                                  .first_action = static_cast<uint32_t>(history_.actions.size()),
                                  .action_count = 1,
-                                 .outcome = check::Outcome::kUnknown});
+                                 .outcome = linearizability::Outcome::kUnknown});
   history_.actions.push_back(action);
   return number;
 }
 
 void RegisterHistory::finish(size_t operation, const Reply& reply) {
-  check::Operation& done = history_.operations[operation];
-  done.outcome = check::Outcome::kOk;
+  linearizability::Operation& done = history_.operations[operation];
+  done.outcome = linearizability::Outcome::kOk;
   done.returned = static_cast<int64_t>(world_.now_us()) * 1000;
-  check::Action& action = history_.actions[operation];
+  linearizability::Action& action = history_.actions[operation];
   if (action.kind == Kind::kGet) {
     action.has_result = true;
-    action.value = reply.is_nil() ? check::kAbsent : history_.cells.string(reply.text);
+    action.value = reply.is_nil() ? linearizability::kAbsent : history_.cells.string(reply.text);
   } else if (action.kind != Kind::kSet) {
     action.has_result = true;
     action.result = action.kind == Kind::kCas ? !reply.is_nil() : reply.integer;
@@ -57,7 +55,7 @@ void RegisterHistory::finish(size_t operation, const Reply& reply) {
 }
 
 void RegisterHistory::lose(size_t operation, bool maybe) {
-  if (!maybe) history_.operations[operation].outcome = check::Outcome::kFailed;
+  if (!maybe) history_.operations[operation].outcome = linearizability::Outcome::kFailed;
 }
 
 void RegisterHistory::read_all(const FinalValue& value_of) {
@@ -65,12 +63,12 @@ void RegisterHistory::read_all(const FinalValue& value_of) {
 }
 
 std::string RegisterHistory::judge() {
-  const check::CheckReport report = check::check_linearizable(
+  const linearizability::CheckReport report = linearizability::check_linearizable(
       history_, {.memory_bytes_max = kMemoryBytesMax, .steps_max = kStepsMax});
   undecided_ += report.undecided_keys.size();
   if (report.violations.empty()) return {};
   return "the history of the registers is not linearizable: " +
-         check::violation_text(report.violations.front());
+         linearizability::violation_text(report.violations.front());
 }
 
 // A read that names no key. It tells the value only if the key is absent.

@@ -8,14 +8,14 @@
 #include <memory>
 #include <string>
 
-#include "tests/check/operation.h"
+#include "tests/linearizability/operation.h"
 #include "tests/sim/workload.h"
 
 namespace raftkv::sim {
 
 class RegisterHistory {
  public:
-  using Kind = client::check::ActionKind;
+  using Kind = linearizability::ActionKind;
 
   explicit RegisterHistory(const World& world) : world_(world) {}
 
@@ -36,7 +36,7 @@ class RegisterHistory {
 
  private:
   const World& world_;
-  client::check::History history_;
+  linearizability::History history_;
   std::map<std::string, uint32_t> keys_;
   uint64_t last_value_ = 0;
   uint64_t undecided_ = 0;

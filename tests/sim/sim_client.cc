@@ -245,7 +245,7 @@ void SimClient::on_reply(const Reply& reply) {
     if (!unknown && !is_refusal(reply)) {
       return fail_(fmt::format("{} gave an unexpected error: {}", step.args[0], reply.text));
     }
-    if (reply.text.starts_with("UNKNOWN no quorum")) ++totals_.stalled;
+    if (reply.text.starts_with("UNKNOWN this command was not persisted")) ++totals_.stalled;
     lose(step, unknown);
     if (!character_.stays_anywhere) follow(reply);
     return;

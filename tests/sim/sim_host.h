@@ -21,11 +21,11 @@ class SimHost final : private server::ReplicaClusterState,
                       private server::NodeControl {
  public:
   // The references must outlive this object.
-  SimHost(const World& world, const server::ReplicaSlot& replica, const std::string& cluster_id,
+  SimHost(const World& world, const server::ReplicaSlot& replica, const std::string& shard_id,
           const std::string& run_id, server::Stats& stats)
       : ReplicaClusterState(replica),
         world_(world),
-        cluster_id_(cluster_id),
+        shard_id_(shard_id),
         run_id_(run_id),
         stats_(stats) {}
   SimHost(const SimHost&) = delete;
@@ -35,7 +35,7 @@ class SimHost final : private server::ReplicaClusterState,
 
  private:
   // ClusterState
-  const std::string& cluster_id() const override { return cluster_id_; }
+  const std::string& shard_id() const override { return shard_id_; }
   const std::vector<server::Member>& members() const override { return replica_->members().all(); }
 
   // ClientRegistry
@@ -63,7 +63,7 @@ class SimHost final : private server::ReplicaClusterState,
   void request_shutdown(bool) override {}
 
   const World& world_;
-  const std::string& cluster_id_;
+  const std::string& shard_id_;
   const std::string& run_id_;
   server::Stats& stats_;
   server::EventLog events_;

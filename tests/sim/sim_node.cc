@@ -43,7 +43,7 @@ SimNode::SimNode(World& world, const Trace& trace, uint64_t id, std::vector<serv
       profile_(profile),
       send_(std::move(send)),
       send_snapshot_(std::move(send_snapshot)),
-      flags_{.listed = std::move(members), .cluster_id = cluster_id_} {}
+      flags_{.listed = std::move(members), .shard_id = shard_id_} {}
 
 // A session that the replica keeps alive uses host_.
 SimNode::~SimNode() {
@@ -102,7 +102,7 @@ void SimNode::start() {
   options.hash_seed = profile_.hash_seed;
   options.read_mode = profile_.read_mode;
   options.follower_reads = profile_.follower_reads;
-  options.snapshots.cluster_id = cluster_id_;
+  options.snapshots.shard_id = shard_id_;
   options.snapshots.job.writer.on_progress = [this, life = life_] {
     if (life == life_ && up()) schedule_turn();
   };

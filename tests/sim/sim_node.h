@@ -136,7 +136,7 @@ class SimNode final : public server::ReplicaPorts {
   // For a node with a name, before its first start.
   void enroll(storage::Identity identity) {
     flags_ = {};
-    cluster_id_ = identity.cluster_id;
+    shard_id_ = identity.shard_id;
     identity_ = std::move(identity);
   }
   // This node, with the address at which it listens.
@@ -222,7 +222,7 @@ class SimNode final : public server::ReplicaPorts {
   server::Host& host() { return host_.get(); }
   uint64_t id() const { return id_; }
   uint32_t shard() const { return profile_.options.shard; }
-  const std::string& cluster_id() const { return cluster_id_; }
+  const std::string& shard_id() const { return shard_id_; }
   server::Stats& stats() { return stats_; }
   // These need a process that is up.
   raft::Status raft_status() const { return replica_->consensus().status(); }
@@ -316,7 +316,7 @@ class SimNode final : public server::ReplicaPorts {
   NodeProfile profile_;
   Send send_;
   SendSnapshot send_snapshot_;
-  std::string cluster_id_ = std::string(40, static_cast<char>('b' + shard()));
+  std::string shard_id_ = std::string(40, static_cast<char>('b' + shard()));
   std::string run_id_;
   server::ClusterFlags flags_;
   storage::Identity identity_{.node_id = id_, .incarnation = 1};
@@ -340,7 +340,7 @@ class SimNode final : public server::ReplicaPorts {
   bool faults_ended_ = false;
   NodeCounts told_;  // what the trace has reported of this life
   server::ReplicaSlot replica_;
-  SimHost host_{world_, replica_, cluster_id_, run_id_, stats_};
+  SimHost host_{world_, replica_, shard_id_, run_id_, stats_};
   std::optional<server::ForwardedChanges> forwarded_;
   uint64_t life_ = 0;
   uint64_t connections_ = 0;

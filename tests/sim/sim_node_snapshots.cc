@@ -17,10 +17,10 @@ storage::SnapshotId id_of(const raft::SnapshotMeta& meta) {
 }
 
 Result<server::LoadedState> load_file(const storage::SnapshotMemory& store, storage::SnapshotId id,
-                                      const std::string& cluster_id) {
+                                      const std::string& shard_id) {
   auto file = store.open(id);
   if (!file) return std::unexpected(file.error().text);
-  auto loaded = storage::load_snapshot(**file, id, cluster_id);
+  auto loaded = storage::load_snapshot(**file, id, shard_id);
   if (!loaded) return std::unexpected(loaded.error().text);
   return server::decode_loaded_state(std::move(*loaded));
 }
@@ -40,8 +40,7 @@ NodeCounts SimNode::counts() const {
 
 void SimNode::load(storage::SnapshotId id) {
   // The file is read at once: a file that is open stays readable, even if it is removed later.
-  auto loaded =
-      std::make_shared<Result<server::LoadedState>>(load_file(snapshots_, id, cluster_id_));
+  auto loaded = std::make_shared<Result<server::LoadedState>>(load_file(snapshots_, id, shard_id_));
   world_.after(snapshot_delay(), [this, id, loaded, life = life_] {
     if (life != life_) return;
     enqueue([this, id, loaded] {

@@ -22,7 +22,7 @@ void SimPeers::started(SimNode& node) {
     if (peer) file.emplace(id, *peer);
   };
   server::PeerRegistry registry(
-      {.cluster_id = node.cluster_id(),
+      {.shard_id = node.shard_id(),
        .self = node.as_member(),
        .members = {},
        .known = file,

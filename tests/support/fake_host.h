@@ -66,7 +66,7 @@ class FakeHost : public server::ClusterState,
   uint64_t self_id() const override { return status_field.id; }
   const std::vector<server::Member>& members() const override { return members_field; }
   server::MembershipStatus membership() const override { return membership_field; }
-  const std::string& cluster_id() const override { return cluster_id_field; }
+  const std::string& shard_id() const override { return shard_id_field; }
   const std::string& run_id() const override { return run_id_field; }
 
   const data::Databases& databases() const override { return databases_field; }
@@ -161,7 +161,7 @@ class FakeHost : public server::ClusterState,
   raft::Status status_field;
   std::vector<server::Member> members_field;
   server::MembershipStatus membership_field;
-  std::string cluster_id_field = std::string(40, 'c');
+  std::string shard_id_field = std::string(40, 'c');
   std::string run_id_field = std::string(40, 'd');
   data::Databases databases_field{1};
   data::Keyspace& keyspace_field = databases_field.at(0);

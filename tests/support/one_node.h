@@ -31,9 +31,8 @@ namespace raftkv::test {
 inline constexpr char kOutOfMemory[] =
     "-OOM command not allowed when used memory > 'maxmemory'.\r\n";
 inline constexpr char kTooMuchData[] =
-    "-OOM command not allowed when used memory > 'maxmemory'. The command would leave far more "
-    "data "
-    "than that, and is undone\r\n";
+    "-OOM command not allowed when used memory > 'maxmemory'. The command was rolled back "
+    "because it would have greatly exceeded the limit\r\n";
 
 class OneNode final : public server::ReplicaPorts {
  public:

@@ -120,7 +120,7 @@ class PeerTransportTest : public testing::Test {
   }
   PeerOptions options(uint64_t id) const {
     PeerOptions options;
-    options.cluster_id = kCluster;
+    options.shard_id = kCluster;
     options.self_id = id;
     options.incarnation = 1000 + id;
     options.listen_host = "127.0.0.1";
@@ -184,7 +184,7 @@ inline std::string message_bytes(const raft::Message& message) {
 }
 
 inline Hello hello_from(uint64_t id, uint64_t target) {
-  return {.node_id = id, .incarnation = 1000 + id, .target_id = target, .cluster_id = kCluster};
+  return {.node_id = id, .incarnation = 1000 + id, .target_id = target, .shard_id = kCluster};
 }
 
 }  // namespace raftkv::server::test

@@ -99,7 +99,7 @@ void write(Databases& databases, const std::string& path) {
   header.meta.time_us = 1'700'000'000'000'000;
   header.meta.membership.voters = {1};
   header.meta.membership.contexts[1] = "127.0.0.1:7001";
-  header.cluster_id = std::string(40, 'c');
+  header.shard_id = std::string(40, 'c');
   const auto begun = Clock::now();
   Beside beside;
   SnapshotJob job(databases, **store, header, {}, {&beside});

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include <algorithm>
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
@@ -21,7 +22,8 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr char kLocationHelp[] = "a directory, s3://bucket/path, or remote:path of rclone";
+constexpr char kLocationHelp[] =
+    "the backup location: a directory, s3://bucket/path, or an rclone remote:path";
 constexpr std::chrono::seconds kFollowMaxAge = 5min;
 
 // True if `location` is the data directory of a node, or inside one. A restore would read the
@@ -41,25 +43,26 @@ class BackupCommand : public CliCommand {
     flags.required_text("to", &to_, kLocationHelp);
     flags.toggle("follow", &follow_,
                  "keep archiving committed writes until the process is stopped");
-    flags.duration("keep", &keep_,
-                   "remove what is not needed to restore this much of the past, such as 36h or 7d; "
-                   "default: remove nothing");
-    flags.toggle("dry_run", &dry_run_, "show what --keep would remove, and change nothing");
     flags.duration(
-        "max_age", &max_age_,
-        "the cluster warns if this backup gets older; none for one that is not repeated; "
-        "default: the limit that it has, or at first 5m with --follow, else 26h",
-        "none");
+        "keep", &keep_,
+        "retention period, such as 36h or 7d; files are removed once they are no longer needed for "
+        "point-in-time recovery within this period (default: keep everything)");
+    flags.toggle("dry_run", &dry_run_, "show what --keep would remove, without changing anything");
+    flags.duration("max_age", &max_age_,
+                   "the maximum age of this backup before the cluster reports a warning; use "
+                   "'none' for a one-off backup. Defaults to the current limit. If no limit is "
+                   "set, the default is 5m with --follow and 26h without it",
+                   "none");
     flags.duration("snapshot_every", &snapshot_every_,
-                   "with --follow: the time between two snapshots; default: 6h");
+                   "with --follow, how often to take a snapshot (default: 6h)");
     flags.duration("interval", &interval_,
-                   "with --follow: how often the log is uploaded, the archive is checked, and the "
-                   "cluster is told; default: 5s for a directory, else 10s");
+                   "with --follow, how often to upload the log, check the archive and report to "
+                   "the cluster (default: 5s for a directory, otherwise 10s)");
     flags.duration("reread_every", &reread_every_,
-                   "with --follow: how often a check reads files again that look unchanged; "
-                   "default: 1h for a directory, else 24h");
+                   "with --follow, how often the archive check rereads files that appear unchanged "
+                   "(default: 1h for a directory, otherwise 24h)");
     flags.number("deadline", &deadline_s_, 1, 86'400,
-                 "seconds in which a snapshot must be downloaded");
+                 "time limit for downloading a snapshot, in seconds");
   }
   bool takes_shard() const override { return true; }
 
@@ -67,14 +70,14 @@ class BackupCommand : public CliCommand {
           const CommonFlags& common) override {
     if (!follow_ && (snapshot_every_ || interval_ || reread_every_)) {
       return report_usage_error(console, common,
-                                "--snapshot_every, --interval and --reread_every need --follow");
+                                "--snapshot_every, --interval and --reread_every require --follow");
     }
     const auto location = storage::Location::parse(to_);
     if (!location) return report_usage_error(console, common, "--to: " + location.error().text);
     if (is_in_data_directory(*location)) {
       return report_usage_error(
           console, common,
-          "--to is in the data directory of a node. Choose a place on another disk");
+          "--to is inside a node's data directory; choose a location on another disk");
     }
     // Before the cluster is told to expect this backup, and would warn until it is ended.
     if (const auto found = location->check_program(); !found)
@@ -125,9 +128,10 @@ class BackupCommand : public CliCommand {
     const auto found = preview_removal(plan);
     if (!found) return report_error(console, common, found.error().text);
     if (!found->obstacle.empty()) {
-      console.err(
-          found->obstacle +
-          ".\nThe following applies once that is resolved, which a backup of all shards may do.\n");
+      console.err(found->obstacle +
+                  ".\n"
+                  "The preview below assumes that this problem has been resolved. Backing up all "
+                  "shards may resolve it.\n");
     }
     if (common.json) {
       console.out(dump({{"ok", true},
@@ -138,12 +142,15 @@ class BackupCommand : public CliCommand {
                         {"begins_ms", found->begins_ms},
                         {"would_begin_ms", found->would_begin_ms}}));
     } else if (found->files == 0) {
-      console.out("No file would be removed.\n");
+      console.out("No files would be removed.\n");
     } else {
+      const std::string before = local_time_text(found->begins_ms / 1000);
+      const std::string after = local_time_text(found->would_begin_ms / 1000);
       console.out(fmt::format(
-          "{} would be removed. The archive{} would begin at {}, instead of {}.\n",
-          plural(found->files, "file"), slots.empty() ? "" : " of the slots " + slots.text(),
-          local_time_text(found->would_begin_ms / 1000), local_time_text(found->begins_ms / 1000)));
+          "{} would be removed. The archive{} would {}.\n", plural(found->files, "file"),
+          slots.empty() || slots == SlotSet::all() ? "" : " for slots " + slots.text(),
+          after == before ? "still start at " + after
+                          : fmt::format("start at {} instead of {}", after, before)));
     }
     return kExitOk;
   }
@@ -176,10 +183,10 @@ class BackupCommand : public CliCommand {
 class BackupExpectCommand : public CliCommand {
  public:
   void declare(Flags& flags) override {
-    flags.argument("to", &to_, "the location, as raftkv-cli backup gets it");
+    flags.argument("to", &to_, "the backup location, as passed to 'raftkv-cli backup --to'");
     flags.duration("max_age", &max_age_,
-                   "the cluster warns if the backup gets older; give 26h for a nightly one; "
-                   "default: the limit that it has, or else 5m");
+                   "the maximum age of the backup before the cluster reports a warning; use 26h "
+                   "for a nightly backup (default: the current limit if one is set, otherwise 5m)");
   }
   bool takes_shard() const override { return true; }
 
@@ -205,10 +212,10 @@ class BackupExpectCommand : public CliCommand {
     const auto reply =
         leader ? expect_backup(*ports, *leader, where, max_age) : std::unexpected(leader.error());
     if (!reply) return report_error(console, common, reply.error().text);
-    console.out(common.json ? dump({{"ok", true}, {"location", where}})
-                            : fmt::format("The cluster expects a backup at {} that is at most {} s "
-                                          "old.\n",
-                                          where, max_age.count()));
+    console.out(common.json
+                    ? dump({{"ok", true}, {"location", where}})
+                    : fmt::format("The cluster now expects a backup at {} (maximum age: {} s).\n",
+                                  where, max_age.count()));
     return kExitOk;
   }
 
@@ -219,7 +226,7 @@ class BackupExpectCommand : public CliCommand {
 class BackupEndCommand : public CliCommand {
  public:
   void declare(Flags& flags) override {
-    flags.argument("to", &to_, "the location, as raftkv-cli backup got it");
+    flags.argument("to", &to_, "the backup location, as passed to 'raftkv-cli backup --to'");
   }
   bool takes_shard() const override { return true; }
 
@@ -228,31 +235,41 @@ class BackupEndCommand : public CliCommand {
     const auto location = storage::Location::parse(to_);
     if (!location) return report_usage_error(console, common, "--to: " + location.error().text);
     const std::string where = location->canonical_text();
-    return run_on_each_shard(console, nodes, common,
-                             [&](const Console& own, const ProbedShard& shard) {
-                               return end(own, shard.nodes, common, where);
-                             });
+    const auto shards = find_shards(nodes, common.shard, common.timeout());
+    if (!shards) return report_error(console, common, shards.error().text);
+    // A shard that was added or replaced since the last backup has no record of it.
+    const bool is_registered = std::ranges::any_of(*shards, [&where](const ProbedShard& shard) {
+      return std::ranges::any_of(shard.status.nodes, [&where](const NodeStatus& node) {
+        return node.role == "leader" && node.backups.contains(where);
+      });
+    });
+    return run_on_shards(console, common.json, *shards,
+                         [&](const Console& own, const ProbedShard& shard) {
+                           return end(own, shard.nodes, common, where, is_registered);
+                         });
   }
 
  private:
   static int end(const Console& console, const std::vector<Address>& nodes,
-                 const CommonFlags& common, const std::string& where) {
+                 const CommonFlags& common, const std::string& where, bool is_registered) {
     const auto ports = system_ports(nodes);
     const auto leader = find_leader(*ports, common.timeout());
     const auto reply =
         leader ? ports->call(leader->address, {"END", where}) : std::unexpected(leader.error());
     if (!reply) return report_error(console, common, reply.error().text);
-    if (reply->integer == 0) {
+    if (reply->integer == 0 && !is_registered) {
       std::vector<std::string> known;
       for (const auto& [location, backup] : leader->backups) known.push_back(location);
-      return report_error(console, common,
-                          fmt::format("the cluster knows no backup at {}{}{}", where,
-                                      known.empty() ? "" : ", only at ", fmt::join(known, ", ")));
+      return report_error(
+          console, common,
+          fmt::format("no backup is registered at {}{}{}", where,
+                      known.empty() ? "" : "; registered locations: ", fmt::join(known, ", ")));
     }
-    console.out(common.json
-                    ? dump({{"ok", true}, {"location", where}})
-                    : fmt::format("The cluster no longer expects a backup at {}. Its files stay.\n",
-                                  where));
+    console.out(
+        common.json
+            ? dump({{"ok", true}, {"location", where}})
+            : fmt::format("The cluster no longer expects a backup at {}. No files were removed.\n",
+                          where));
     return kExitOk;
   }
 
@@ -263,16 +280,18 @@ class BackupEndCommand : public CliCommand {
 
 CliCommandSpecs backup_commands() {
   return {
-      {"backup", "add a snapshot and the log to an archive",
-       "Each cluster gets a folder of its own. With --follow it keeps copying every "
-       "committed write,\n"
-       "so that any moment can be restored, and it checks and repairs the archive.",
+      {"backup", "back up the cluster (snapshot and log) to an archive",
+       "Each cluster or shard gets its own subdirectory. With --follow, the command archives\n"
+       "every committed write for point-in-time recovery, and also checks and repairs the\n"
+       "archive.",
        make_command<BackupCommand>},
-      {"backup expect", "let the cluster warn until a backup works",
-       "raftkv-cli backup does this itself, but only once it can log in.",
+      {"backup expect", "register a backup, so that the cluster warns if it is missing",
+       "The cluster reports a warning until the backup succeeds. 'raftkv-cli backup' also\n"
+       "registers the backup, but only if it can connect and authenticate.",
        make_command<BackupExpectCommand>},
-      {"backup end", "tell the cluster that a backup was ended on purpose",
-       "Clears the backup's warning. Stop raftkv-cli backup first. No file is removed.",
+      {"backup end", "unregister a backup that you no longer run",
+       "Clears the warning about this backup. Stop the 'raftkv-cli backup' process first. No\n"
+       "files are removed.",
        make_command<BackupEndCommand>},
   };
 }

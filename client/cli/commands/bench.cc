@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 #include <thread>
 
+#include "base/plural.h"
 #include "client/admin/fastest_first.h"
 #include "client/bench/bench.h"
 #include "client/cli/commands/commands.h"
@@ -109,37 +110,38 @@ class BenchCommand : public CliCommand {
  public:
   void declare(Flags& flags) override {
     flags.number("n", &operations_, 0, 1'000'000'000'000,
-                 "operations in total; 0: no limit if --duration_s is given, else 10000");
+                 "total number of operations; 0 means unlimited if --duration_s is set, and 10000 "
+                 "otherwise");
     flags.number("clients", &clients_, 1, kClientsMax,
-                 "connections, each with one batch at a time");
+                 "number of connections; each sends one batch at a time");
     flags.number("threads", &threads_, 0, kThreadsMax,
-                 "threads that share the connections; 0: half as many as there are cores");
-    flags.number("pipeline", &pipeline_, 1, 100'000, "operations in a batch");
+                 "number of client threads; 0 means half the number of CPU cores");
+    flags.number("pipeline", &pipeline_, 1, 100'000, "operations per batch");
     flags.number("rate", &rate_, 0, 1'000'000'000,
-                 "operations per second of all connections together; latencies count from the "
-                 "time at which each batch was due. 0: no limit");
-    flags.text("type", &type_, "one of " + bench_type_names());
-    flags.number("elements", &elements_, 1, 1'000'000'000,
-                 "how many different fields, members or bits a key gets; the length of a stream");
-    flags.number("value_size", &value_size_, 0, 64 << 20, "bytes in a value");
-    flags.share("read_share", &read_share_, "how many of the operations are reads");
+                 "target operations per second across all connections; latency is measured from "
+                 "the scheduled start of each batch. 0 means unlimited");
+    flags.text("type", &type_, "the workload, one of " + bench_type_names());
+    flags.number(
+        "elements", &elements_, 1, 1'000'000'000,
+        "number of distinct fields, members or bits per key, or the maximum length of a stream");
+    flags.number("value_size", &value_size_, 0, 64 << 20, "size of each value, in bytes");
+    flags.share("read_share", &read_share_, "fraction of the operations that are reads");
     flags.number("duration_s", &duration_s_, 0, 7 * 24 * 3600,
-                 "stop after this many seconds, even if --n operations are not done; 0: no limit. "
-                 "Ctrl-C stops it, too; the figures so far are printed");
+                 "stop after this many seconds, even if fewer than --n operations have completed; "
+                 "0 means no limit. Ctrl-C also stops the run and prints the results so far");
     flags.number("warmup_s", &warmup_s_, 0, 3600,
-                 "seconds at the beginning whose latencies are not counted, while connections "
-                 "open and caches fill");
+                 "length of the warm-up period, in seconds; this period is excluded from the "
+                 "latency statistics");
     flags.number("keyspace", &keyspace_, 1, 999'999'999'999,
-                 "how many different keys (bench:...) are used");
+                 "number of distinct keys (bench:...) to use");
     flags.toggle("verify", &verify_,
-                 "give each write its own key, and read the acknowledged writes back at the end; "
-                 "exit code 1 if one is missing. The keys are not deleted afterwards");
+                 "use a unique key for each write, and read all acknowledged writes back at the "
+                 "end; exit with code 1 if any is missing. The keys are not deleted afterwards");
     flags.toggle("once", &once_,
-                 "send writes in sessions and repeat them until they are answered: each is done "
-                 "once, even if the leader changes");
-    flags.toggle("incr", &incr_, "write by INCR, so that the keys count their writes");
+                 "use exactly-once sessions: each write is retried until a reply arrives, and is "
+                 "applied only once, even across a failover");
     flags.number("patience_s", &stall_timeout_s_, 1, 3600,
-                 "stop when nothing has succeeded for this many seconds");
+                 "stop if no operation succeeds for this many seconds");
   }
 
   int run(const Console& console, const std::vector<Address>& nodes,
@@ -164,13 +166,13 @@ class BenchCommand : public CliCommand {
                       .keyspace = keyspace_,
                       .verify = verify_,
                       .once = once_,
-                      .type = incr_ ? &bench_counter() : selected_bench_type(),
+                      .type = selected_bench_type(),
                       .elements = elements_,
                       .should_stop = &StopOnSignal::was_signalled};
     const StopOnSignal stop_on_signal;
     std::function<void(uint64_t)> progress;
     if (console.err_is_terminal) {
-      progress = [&console](uint64_t done) { console.err(fmt::format("\r{} done", done)); };
+      progress = [&console](uint64_t done) { console.err(fmt::format("\r{} completed", done)); };
     }
     const BenchOutcome outcome = run_bench(plan, progress);
     if (console.err_is_terminal) console.err("\r                              \r");
@@ -188,19 +190,15 @@ class BenchCommand : public CliCommand {
   // Returns the error for an invalid combination of flags, or "".
   std::string validate_flags() const {
     if (selected_bench_type() == nullptr) {
-      return fmt::format("--type takes one of {}, not '{}'", bench_type_names(), type_);
+      return fmt::format("--type must be one of {}, not '{}'", bench_type_names(), type_);
     }
-    if (incr_ && type_ != bench_counter().name)
-      return "--incr writes strings; give one of --type and --incr";
-    if (verify_ && incr_) {
-      return "--verify reads back written values, but --incr does not write any; "
-             "give one of --verify and --incr";
+    if (verify_ && type_ == "counter") {
+      return "--verify cannot be used with --type counter, because that workload does not write "
+             "unique values";
     }
     if (duration_s_ != 0 && warmup_s_ >= duration_s_) {
-      return fmt::format(
-          "--duration_s {} leaves no time after --warmup_s {}; "
-          "give a --duration_s that is longer than --warmup_s",
-          duration_s_, warmup_s_);
+      return fmt::format("--duration_s ({}) must be greater than --warmup_s ({})", duration_s_,
+                         warmup_s_);
     }
     return "";
   }
@@ -209,18 +207,18 @@ class BenchCommand : public CliCommand {
   // fails if no operation succeeded, if it gave up early, or if a write was lost.
   int report_exit_code(const Console& console, const BenchOutcome& outcome) const {
     if (!outcome.first_error.empty()) {
-      console.err(fmt::format("raftkv-cli bench: the first of {} failures: {}\n", outcome.failed(),
-                              outcome.first_error));
+      console.err(fmt::format("raftkv-cli bench: {} failed; first error: {}\n",
+                              plural(outcome.failed(), "operation"), outcome.first_error));
     }
     if (outcome.gave_up) {
       console.err(fmt::format(
-          "raftkv-cli bench: stopped early, nothing had succeeded for {} s (--patience_s). Is a "
-          "majority of the nodes up? See: raftkv-cli status\n",
+          "raftkv-cli bench: stopped early because no operation succeeded for {} s (--patience_s). "
+          "Run 'raftkv-cli status' to check that a majority of nodes are up\n",
           stall_timeout_s_));
     }
     if (outcome.lost > 0) {
-      console.err(fmt::format("raftkv-cli bench: {} acknowledged writes could not be read back\n",
-                              outcome.lost));
+      console.err(fmt::format("raftkv-cli bench: {} could not be read back\n",
+                              plural(outcome.lost, "acknowledged write")));
     }
     const bool failed = outcome.gave_up || outcome.succeeded() == 0 || outcome.lost > 0;
     return failed ? kExitFailed : kExitOk;
@@ -241,7 +239,6 @@ class BenchCommand : public CliCommand {
   int64_t rate_ = 0;
   bool verify_ = false;
   bool once_ = false;
-  bool incr_ = false;
 };
 
 }  // namespace
@@ -249,8 +246,8 @@ class BenchCommand : public CliCommand {
 CliCommandSpecs bench_commands() {
   return {
       {"bench", "measure throughput and latency",
-       "Counts an operation only when it was acknowledged. Latency is from sending to the reply;\n"
-       "with --pipeline, to the last reply of its batch.",
+       "Only acknowledged operations are counted. Latency is measured from request to reply.\n"
+       "With --pipeline, it is measured up to the last reply in the batch.",
        make_command<BenchCommand>},
   };
 }

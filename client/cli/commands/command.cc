@@ -22,16 +22,16 @@ struct ErrorStyle {
 ErrorStyle error_style_of(ErrorCode code) {
   switch (code) {
     case ErrorCode::kTimedOut:
-      return {"deadline", "",
-              "; nothing was changed. Is a majority of the nodes up? See: "
-              "raftkv-cli status",
-              kExitFailed};
+      return {
+          "deadline", "",
+          "Nothing was changed. Run 'raftkv-cli status' to check that a majority of nodes are up",
+          kExitFailed};
     case ErrorCode::kUnreachable:
-      return {"no_nodes", "", "; check --nodes, and that the nodes run", kExitFailed};
+      return {"no_nodes", "", "Check --nodes and make sure the nodes are running", kExitFailed};
     case ErrorCode::kOutcomeUnknown:
       return {"outcome_unknown", "outcome unknown: ", "", kExitUnknown};
     default:
-      return {"server", "the server refused: ", "", kExitFailed};
+      return {"server", "request refused: ", "", kExitFailed};
   }
 }
 
@@ -44,20 +44,19 @@ CommonFlags::CommonFlags() {
 }
 
 void CommonFlags::declare(Flags& flags) {
-  flags.text(
-      "nodes", &nodes,
-      "host:port or rediss://user:password@host:port of the nodes, separated by commas; one that "
-      "is up is enough to find the others (default: RAFTKV_NODES, or else those in "
-      "/etc/raftkv/raftkv.conf, or else 127.0.0.1:7001)");
-  flags.text("user", &user, "the user to log in as; or the environment variable RAFTKV_USER");
+  flags.text("nodes", &nodes,
+             "comma-separated node addresses, as host:port or rediss://user:password@host:port; "
+             "one reachable node is enough to discover the others (default: RAFTKV_NODES, then the "
+             "addresses in /etc/raftkv/raftkv.conf, then 127.0.0.1:7001)");
+  flags.text("user", &user, "the ACL user to authenticate as; can also be set with RAFTKV_USER");
   flags.text(
       "password_file", &password_file,
-      "a file whose first line is the password of the nodes. Without it the environment variable "
-      "RAFTKV_PASSWORD_FILE is used, or RAFTKV_PASSWORD, or REDISCLI_AUTH");
+      "read the password from the first line of this file. If omitted, the environment variables "
+      "RAFTKV_PASSWORD_FILE, RAFTKV_PASSWORD and REDISCLI_AUTH are tried in that order");
   tls.declare(flags);
   flags.number("timeout_ms", &timeout_ms, 1, 3'600'000,
-               "how long one command may take with all its retries, in milliseconds");
-  flags.toggle("json", &json, "print one JSON object instead of text");
+               "timeout for each request, including retries, in milliseconds");
+  flags.toggle("json", &json, "print the result as a JSON object instead of text");
 }
 
 int report_usage_error(const Console& console, const CommonFlags& common, std::string_view why) {
@@ -73,12 +72,10 @@ int report_failure(const Console& console, const CommonFlags& common, const Erro
     return style.exit_code;
   }
   const std::string_view about_password = password_advice(error.text);
-  const std::string advice =
-      about_password.empty() ? std::string(style.advice) : fmt::format("; {}", about_password);
   std::string text =
-      fmt::format("raftkv-cli {}: {}{}{}", common.command, style.prefix, error.text, advice);
-  if (style.exit_code == kExitUnknown) text += fmt::format("; {}", unknown_advice);
-  console.err(text + "\n");
+      with_advice(error.text, about_password.empty() ? style.advice : about_password);
+  if (style.exit_code == kExitUnknown) text = with_advice(text, unknown_advice);
+  console.err(fmt::format("raftkv-cli {}: {}{}\n", common.command, style.prefix, text));
   return style.exit_code;
 }
 
@@ -92,8 +89,9 @@ Result<std::vector<Address>> find_one_shard(const std::vector<Address>& nodes,
   for (const ProbedShard& shard : shards) {
     if (common.names_nodes && std::ranges::all_of(nodes, has(shard))) return nodes;
   }
-  return std::unexpected(fmt::format(
-      "there are {} shards, each with its own nodes; name one with --shard", shards.size()));
+  return std::unexpected(
+      fmt::format("the cluster has {} shards, each with its own nodes; select a shard with --shard",
+                  shards.size()));
 }
 
 int report_error(const Console& console, const CommonFlags& common, const std::string& why) {

@@ -9,7 +9,7 @@
 #include <string_view>
 #include <vector>
 
-#include "client/admin/deployment.h"
+#include "client/admin/cluster_probe.h"
 #include "client/cli/flags/flags.h"
 #include "client/cli/flags/tls_flags.h"
 #include "client/cli/output/console.h"
@@ -67,7 +67,7 @@ int report_error(const Console& console, const CommonFlags& common, const std::s
 // Prints an error in the command line, and returns kExitUsage.
 int report_usage_error(const Console& console, const CommonFlags& common, std::string_view why);
 // Prints an error of a ClusterClient as text or JSON, and returns the exit code. `unknown_advice`
-// is appended if the outcome is unknown: "the increment may or may not have been done".
+// is appended if the outcome is unknown: "It is safe to run the command again".
 int report_failure(const Console& console, const CommonFlags& common, const Error& error,
                    std::string_view unknown_advice);
 

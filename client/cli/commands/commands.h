@@ -14,7 +14,7 @@ CliCommandSpecs members_commands();
 CliCommandSpecs upgrade_commands();
 CliCommandSpecs shards_commands();
 CliCommandSpecs reshard_commands();
-CliCommandSpecs snapshot_commands();
+CliCommandSpecs export_commands();
 CliCommandSpecs import_commands();
 CliCommandSpecs backup_commands();
 CliCommandSpecs restore_commands();

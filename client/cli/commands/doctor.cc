@@ -20,8 +20,9 @@ std::string no_answer_reason(const ClusterStatus& status) {
   std::string text;
   std::string advice;
   for (const NodeStatus& node : status.nodes) {
-    text += fmt::format("{}{}: {}", text.empty() ? "" : "; ", node.address.to_string(),
-                        node.up() ? "its release does not know RAFT.FINDINGS" : node.error);
+    text +=
+        fmt::format("{}{}: {}", text.empty() ? "" : "; ", node.address.to_string(),
+                    node.up() ? "the node's release does not support RAFT.FINDINGS" : node.error);
     const KnownError* known_error = node.known_error;
     if (known_error == nullptr || advice.find(known_error->advice) != std::string::npos) continue;
     advice += fmt::format("\n{}", known_error->advice);
@@ -63,7 +64,7 @@ class DoctorCommand : public CliCommand {
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
     const auto timeout = std::chrono::milliseconds(std::min(kDoctorTimeoutMs, common.timeout_ms));
-    const std::vector<ProbedShard> shards = DeploymentProbe(nodes, common.shard).ask(timeout);
+    const std::vector<ProbedShard> shards = ClusterProbe(nodes, common.shard).ask(timeout);
     if (shards.empty()) return report_error(console, common, no_such_shard(common.shard));
     const ClusterStatus& status = shards.front().status;
     const bool answered = std::ranges::any_of(shards, [](const ProbedShard& shard) {
@@ -74,8 +75,8 @@ class DoctorCommand : public CliCommand {
     const auto diagnosis =
         names_shards && answered ? std::optional(diagnose_shards(shards)) : diagnose(status);
     if (!diagnosis) {
-      console.err(
-          fmt::format("raftkv-cli doctor: no node could be asked ({}\n", no_answer_reason(status)));
+      console.err(fmt::format("raftkv-cli doctor: could not query any node ({}\n",
+                              no_answer_reason(status)));
       return kExitNoNodeAnswered;
     }
     console.out(common.json ? json_of(*diagnosis) : diagnosis_text(*diagnosis));
@@ -87,9 +88,9 @@ class DoctorCommand : public CliCommand {
 
 CliCommandSpecs doctor_commands() {
   return {
-      {"doctor", "what is wrong with the cluster, and what to do",
-       "Asks every node. Exits with 0 if all is well or there are only notes, with 1 if\n"
-       "there is a warning or an error, and with 2 if no node could be asked.",
+      {"doctor", "diagnose problems in the cluster and suggest fixes",
+       "Queries every node. Exits with code 0 if the cluster is healthy (notes do not count as\n"
+       "problems), 1 if there is a warning or an error, and 2 if no node could be queried.",
        make_command<DoctorCommand>},
   };
 }

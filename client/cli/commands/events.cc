@@ -34,14 +34,15 @@ std::string json_of(const Event& event) {
 class EventsCommand : public CliCommand {
  public:
   void declare(Flags& flags) override {
-    flags.toggle("follow", &follow_, "keep printing new events as they happen, until Ctrl-C");
+    flags.toggle("follow", &follow_,
+                 "keep printing new events as they happen, until you press Ctrl-C");
   }
   bool takes_shard() const override { return true; }
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
     // The probe looks for the members each time, because new ones may have joined.
-    DeploymentProbe probe(nodes, common.shard, ClusterProbe::Events::kFollow);
+    ClusterProbe probe(nodes, common.shard, ShardProbe::Events::kFollow);
     while (true) {
       const Deadline next = Clock::now() + kEventsPollInterval;
       const std::vector<ProbedShard> shards = probe.ask(kNodeTimeout);
@@ -65,7 +66,7 @@ class EventsCommand : public CliCommand {
       const std::string address = node.address.to_string();
       silent.insert(address);
       if (unreachable_nodes_.contains(address)) continue;
-      console.err(fmt::format("{} ({}) does not answer: {}\n", node_display_name(node), address,
+      console.err(fmt::format("could not query {} ({}): {}\n", node_display_name(node), address,
                               node.error));
     }
     unreachable_nodes_ = std::move(silent);
@@ -87,8 +88,10 @@ class EventsCommand : public CliCommand {
 
 CliCommandSpecs events_commands() {
   return {
-      {"events", "recent events of all nodes",
-       "Elections, members, snapshots, slow disks and the like, of all nodes in one list.",
+      {"events", "show recent events from all nodes",
+       "Merges the events of all nodes into one list: elections, membership changes, snapshots,\n"
+       "slow disks and so on. If a node is unreachable, the command prints the events of the\n"
+       "other nodes and exits with code 1. With --follow, it keeps running instead.",
        make_command<EventsCommand>},
   };
 }

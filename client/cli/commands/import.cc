@@ -30,16 +30,17 @@ void clear_progress_line(const Console& console) {
 class ImportCommand : public CliCommand {
  public:
   void declare(Flags& flags) override {
-    flags.arguments("file", &files_,
-                    "an RDB file: a dump of Redis or Valkey, a snapshot, or that of a shard");
-    flags.toggle("replace", &plan_.replace, "overwrite keys that the cluster has already");
+    flags.arguments(
+        "file", &files_,
+        "an RDB file: a Redis or Valkey dump, a RaftKV snapshot, or a file exported from a shard");
+    flags.toggle("replace", &plan_.replace, "overwrite keys that already exist in the cluster");
     flags.toggle("dry_run", &plan_.dry_run,
-                 "show what --replace would overwrite, and change nothing");
+                 "show what --replace would overwrite, without changing anything");
     flags.toggle("skip_unsupported", &plan_.skip_unsupported,
-                 "leave out keys that RaftKV can't hold, and functions that can't be loaded");
-    flags.number("pipeline", &plan_.pipeline, 1, 100'000, "keys sent without waiting in between");
+                 "skip keys that RaftKV does not support, and functions that cannot be loaded");
+    flags.number("pipeline", &plan_.pipeline, 1, 100'000, "number of keys to send per pipeline");
     flags.number("patience_s", &stall_timeout_s_, 1, 3600,
-                 "stop when nothing has succeeded for this many seconds");
+                 "stop if no write succeeds for this many seconds");
   }
 
   int run(const Console& console, const std::vector<Address>& nodes,
@@ -57,26 +58,26 @@ class ImportCommand : public CliCommand {
     if (!check) return refuse(console, json, check.error().text);
     for (const ImportFile& file : check->files) {
       if (file.is_aof_base) {
-        console.err(
-            fmt::format("raftkv-cli import: warning: {} is the base of an append-only file, and "
-                        "lacks the writes in the .incr.aof files beside it. To import those too, "
-                        "start Redis on that directory, run SAVE, and import dump.rdb\n",
-                        file.path));
+        console.err(fmt::format(
+            "raftkv-cli import: warning: {} is the base file of an AOF, and does not include the "
+            "writes in the .incr.aof files next to it. To import those writes too, load the AOF "
+            "into Redis, run SAVE, and import the resulting dump.rdb\n",
+            file.path));
       }
       if (file.unsupported.empty()) continue;
       if (!plan_.skip_unsupported) {
-        return refuse(
-            console, json,
-            fmt::format("{} has data that RaftKV can't hold: {}. --skip_unsupported leaves it out",
-                        file.path, file.unsupported));
+        return refuse(console, json,
+                      fmt::format("{} contains data that RaftKV does not support: {}. Use "
+                                  "--skip_unsupported to skip it",
+                                  file.path, file.unsupported));
       }
-      if (!json) console.err(fmt::format("raftkv-cli import: left out: {}\n", file.unsupported));
+      if (!json) console.err(fmt::format("raftkv-cli import: skipped: {}\n", file.unsupported));
     }
     if (check->missing_slots != 0) {
       console.err(
-          fmt::format("raftkv-cli import: the keys of {} slots are in the files of other shards, "
-                      "which are not given\n",
-                      check->missing_slots));
+          fmt::format("raftkv-cli import: the specified files do not cover {}, whose keys are in "
+                      "the files of other shards\n",
+                      plural(check->missing_slots, "slot")));
     }
     const auto shards = find_shards(plan_.nodes, common.shard, common.timeout());
     if (!shards) return refuse(console, json, shards.error().text);
@@ -84,7 +85,7 @@ class ImportCommand : public CliCommand {
         import_files(check->files, *shards, plan_, progress_line(console, check->keys));
     clear_progress_line(console);
     if (!plan_.dry_run)
-      return report_outcome(console, json, outcome, "importing the file again is safe");
+      return report_outcome(console, json, outcome, "It is safe to run the import again.");
     return outcome.error.empty() ? preview(console, json, outcome)
                                  : refuse(console, json, outcome.error);
   }
@@ -102,15 +103,18 @@ class ImportCommand : public CliCommand {
                         {"may_evict", outcome.may_evict}}));
       return kExitOk;
     }
-    const char* const fate = plan_.replace ? "overwritten" : "left alone";
-    std::string text =
-        fmt::format("Of {}, {} would be {}", plural(outcome.keys, "key"), outcome.existing, fate);
+    const char* const fate = plan_.replace ? "overwritten" : "left unchanged";
+    std::string text = fmt::format("Of {} to import, {} would be {}", plural(outcome.keys, "key"),
+                                   outcome.existing, fate);
     if (outcome.existing != 0) text += ": " + join(outcome.some_existing, outcome.existing);
     if (!libraries.empty())
-      text += fmt::format(".\nThese libraries would be {}: {}", fate,
+      text += fmt::format(".\nThese function libraries would be {}: {}", fate,
                           join(libraries, libraries.size()));
     if (outcome.may_evict)
-      text += ".\nIf the keys do not fit into maxmemory, the maxmemory-policy would evict others";
+      text +=
+          ".\n"
+          "If the keys do not fit within maxmemory, other keys would be evicted according to "
+          "maxmemory-policy";
     console.out(text + ".\nNothing was changed.\n");
     return kExitOk;
   }
@@ -118,13 +122,13 @@ class ImportCommand : public CliCommand {
   int refuse(const Console& console, bool json, std::string error) const {
     ImportOutcome nothing;
     nothing.error = std::move(error);
-    return report_outcome(console, json, nothing, "nothing was sent");
+    return report_outcome(console, json, nothing, "Nothing was sent to the cluster.");
   }
 
   int report_outcome(const Console& console, bool json, const ImportOutcome& outcome,
                      std::string_view advice) const {
     for (const std::string& refused : outcome.libraries_refused) {
-      console.err(fmt::format("raftkv-cli import: left out: {}\n", refused));
+      console.err(fmt::format("raftkv-cli import: skipped: {}\n", refused));
     }
     const bool conflicts = outcome.existing != 0 || !outcome.libraries_existing.empty();
     if (json) {
@@ -147,21 +151,24 @@ class ImportCommand : public CliCommand {
     }
     if (!outcome.error.empty()) {
       console.err(fmt::format(
-          "raftkv-cli import: {}; {} keys were imported; {}{}\n", outcome.error, outcome.imported,
-          outcome.outcome_unknown ? "the last keys sent may or may not be there; " : "", advice));
+          "raftkv-cli import: {}\n"
+          "{} imported. {}{}\n",
+          outcome.error, plural(outcome.imported, "key"),
+          outcome.outcome_unknown ? "The last keys sent may or may not have been written. " : "",
+          advice));
       return outcome.outcome_unknown ? kExitUnknown : kExitFailed;
     }
     if (outcome.existing != 0) {
       console.err(fmt::format(
-          "raftkv-cli import: {} keys are there with another value and were left alone ({}); "
-          "--replace overwrites them\n",
-          outcome.existing, join(outcome.some_existing, outcome.existing)));
+          "raftkv-cli import: skipped {} already in the cluster with a different value ({}); use "
+          "--replace to overwrite\n",
+          plural(outcome.existing, "key"), join(outcome.some_existing, outcome.existing)));
     }
     if (const auto& names = outcome.libraries_existing; !names.empty()) {
       console.err(fmt::format(
-          "raftkv-cli import: {} libraries are there with other code and were left alone ({}); "
-          "--replace overwrites them\n",
-          names.size(), join(names, names.size())));
+          "raftkv-cli import: skipped {} function {} already in the cluster with different code "
+          "({}); use --replace to overwrite\n",
+          names.size(), names.size() == 1 ? "library" : "libraries", join(names, names.size())));
     }
     return conflicts ? kExitFailed : kExitOk;
   }
@@ -175,9 +182,9 @@ class ImportCommand : public CliCommand {
 
 CliCommandSpecs import_commands() {
   return {
-      {"import", "import the keys of RDB files",
-       "Checks the whole file first. If the cluster can't hold part of it, nothing is sent.\n"
-       "Existing keys are left alone and counted, unless --replace is given.",
+      {"import", "import keys from RDB files",
+       "Checks the whole file first, and sends nothing if it contains unsupported data. Keys\n"
+       "that already exist are reported and left unchanged, unless you specify --replace.",
        make_command<ImportCommand>},
   };
 }

@@ -1,6 +1,4 @@
-// put, get, del, incr.
-#include <fmt/format.h>
-
+// put, get.
 #include <nlohmann/json.hpp>
 
 #include "client/admin/fastest_first.h"
@@ -28,9 +26,9 @@ class PutCommand : public CliCommand {
  public:
   void declare(Flags& flags) override {
     flags.argument("key", &key_, "the key to write");
-    flags.argument("value", &value_, "its new value");
+    flags.argument("value", &value_, "the value to store");
     flags.number("ttl_ms", &ttl_ms_, 0, INT64_MAX / 2,
-                 "delete the key after this many milliseconds; 0: never");
+                 "expire the key after this many milliseconds; 0 means no expiry");
   }
 
   int run(const Console& console, const std::vector<Address>& nodes,
@@ -40,8 +38,9 @@ class PutCommand : public CliCommand {
     const Result<Reply> result = send_to_leader(
         nodes, common, {.args = std::move(args), .retry = Retry::kSafe, .once = true});
     if (!result) {
-      return report_failure(console, common, result.error(),
-                            "the value may or may not have been written; putting it again is safe");
+      return report_failure(
+          console, common, result.error(),
+          "The value may or may not have been written. It is safe to run the command again");
     }
     console.out(common.json ? dump({{"ok", true}, {"key", key_}}) : result->text + "\n");
     return kExitOk;
@@ -76,63 +75,15 @@ class GetCommand : public CliCommand {
   std::string key_;
 };
 
-// Reports the result of a write whose reply is a number.
-int run_integer_command(const Console& console, const CommonFlags& common, const std::string& key,
-                        const Result<Reply>& result, std::string_view unknown_advice) {
-  if (!result) return report_failure(console, common, result.error(), unknown_advice);
-  console.out(common.json ? dump({{"ok", true}, {"key", key}, {"value", result->integer}})
-                          : fmt::format("{}\n", result->integer));
-  return kExitOk;
-}
-
-class DelCommand : public CliCommand {
- public:
-  void declare(Flags& flags) override { flags.argument("key", &key_, "the key to delete"); }
-
-  int run(const Console& console, const std::vector<Address>& nodes,
-          const CommonFlags& common) override {
-    return run_integer_command(
-        console, common, key_, send_to_leader(nodes, common, {.args = {"DEL", key_}, .once = true}),
-        "the key may or may not have been deleted; deleting it again is safe, but "
-        "the count may then be 0");
-  }
-
- private:
-  std::string key_;
-};
-
-class IncrCommand : public CliCommand {
- public:
-  void declare(Flags& flags) override {
-    flags.argument("key", &key_, "the key that holds the number");
-    flags.number("by", &by_, INT64_MIN, INT64_MAX, "how much to add");
-  }
-
-  int run(const Console& console, const std::vector<Address>& nodes,
-          const CommonFlags& common) override {
-    return run_integer_command(
-        console, common, key_,
-        send_to_leader(nodes, common,
-                       {.args = {"INCRBY", key_, std::to_string(by_)}, .once = true}),
-        "the increment may or may not have been done; read the key before you repeat it");
-  }
-
- private:
-  std::string key_;
-  int64_t by_ = 1;
-};
-
 }  // namespace
 
 CliCommandSpecs key_commands() {
   return {
-      {"put", "write a key", "Prints OK once a majority has it on disk.", make_command<PutCommand>},
+      {"put", "write a key", "Prints OK once a majority of nodes have persisted the write to disk.",
+       make_command<PutCommand>},
       {"get", "read a key",
-       "Prints the newest value; (nil) and exit code 1 if there is no such key.",
+       "Prints the current value. If the key does not exist, prints (nil) and exits with code 1.",
        make_command<GetCommand>},
-      {"del", "delete a key", "Prints 1 if the key was there, 0 if not.", make_command<DelCommand>},
-      {"incr", "add to a number", "Prints the new value. A missing key counts as 0.",
-       make_command<IncrCommand>},
   };
 }
 

@@ -27,9 +27,8 @@ Json json_of(const MembersView& view) {
     if (member.lag) one["lag"] = *member.lag;
     members.push_back(std::move(one));
   }
-  return {
-      {"cluster_id", view.cluster_id}, {"leader", view.leader}, {"term", view.term},
-      {"index", view.index},           {"phase", view.phase},   {"members", std::move(members)}};
+  return {{"shard_id", view.shard_id}, {"leader", view.leader}, {"term", view.term},
+          {"index", view.index},       {"phase", view.phase},   {"members", std::move(members)}};
 }
 
 std::string members_table(const MembersView& view) {
@@ -40,14 +39,13 @@ std::string members_table(const MembersView& view) {
   if (named) rows[0].insert(rows[0].begin() + 1, "name");
   for (const MemberView& member : view.members) {
     std::string state = member.leader ? "leader" : "unknown";
-    if (!member.leader && member.active) state = *member.active ? "up" : "silent";
-    if (member.promote) state += ", will vote once caught up";
+    if (!member.leader && member.active) state = *member.active ? "up" : "unresponsive";
+    if (member.promote) state += ", will be promoted once caught up";
     rows.push_back({fmt::format("n{}", member.id), member.role, member.client, member.peer,
                     member.lag ? std::to_string(*member.lag) : "-", state});
     if (named) rows.back().insert(rows.back().begin() + 1, member.name.empty() ? "-" : member.name);
   }
-  return format_table(rows) +
-         fmt::format("cluster id: {}\nphase: {}\n", view.cluster_id, view.phase);
+  return format_table(rows) + fmt::format("shard ID: {}\nphase: {}\n", view.shard_id, view.phase);
 }
 
 // The common part of these commands: a deadline, and either progress and a conclusion for people,
@@ -59,7 +57,8 @@ class ChangeCommand : public CliCommand {
   void declare(Flags& flags) override {
     declare_own_flags(flags);
     flags.number("deadline", &deadline_s_, 1, 86'400,
-                 "seconds to wait for completion; a change that has begun by then continues");
+                 "how long to wait for the command to complete, in seconds. A change that has "
+                 "already started is not canceled when this time runs out");
   }
   bool takes_shard() const override { return true; }
 
@@ -67,6 +66,7 @@ class ChangeCommand : public CliCommand {
           const CommonFlags& common) override {
     const auto shard = find_one_shard(nodes, common);
     if (!shard) return report_error(console, common, shard.error().text);
+    if (common.shard != 0) shard_flag_ = fmt::format(" --shard {}", common.shard);
     const auto notify = [&](const std::string& line) {
       if (!common.json) console.err(line + "\n");
     };
@@ -75,7 +75,8 @@ class ChangeCommand : public CliCommand {
     const ClusterChange::Outcome outcome = execute(change);
     if (!outcome) {
       return report_failure(console, common, outcome.error(),
-                            "see: raftkv-cli members list; repeating the command is safe");
+                            "Check the result with 'raftkv-cli members list" + shard_flag_ +
+                                "'. It is safe to run the command again");
     }
     const auto took = std::chrono::duration<double>(Clock::now() - start).count();
     if (common.json) {
@@ -94,9 +95,12 @@ class ChangeCommand : public CliCommand {
   virtual ClusterChange::Outcome execute(ClusterChange& change) = 0;
   // The human-readable result. It may say what to do next.
   virtual std::string success_message(const MembersView& view, double seconds) const = 0;
+  // " --shard 2" for the commands in advice; empty if this command has no --shard.
+  const std::string& shard_flag() const { return shard_flag_; }
 
  private:
   int64_t deadline_s_;
+  std::string shard_flag_;
 };
 
 ClusterChange::Outcome bad_address_failure(std::string_view flag, const std::string& why) {
@@ -106,8 +110,9 @@ ClusterChange::Outcome bad_address_failure(std::string_view flag, const std::str
 class AddressFlags {
  public:
   void declare(Flags& flags) {
-    flags.required_text("client", &client_, "host:port at which clients reach it");
-    flags.required_text("peer", &peer_, "host:port at which the other nodes reach it");
+    flags.required_text("client", &client_, "the node's client address, as host:port");
+    flags.required_text("peer", &peer_,
+                        "the node's peer address, used by the other nodes, as host:port");
   }
   // Calls `then` with both addresses. If one is invalid, the error names its flag.
   ClusterChange::Outcome with_addresses(
@@ -140,11 +145,11 @@ class ListCommand : public ChangeCommand {
 class AddCommand : public ChangeCommand {
  protected:
   void declare_own_flags(Flags& flags) override {
-    flags.required_node_id("id", &id_,
-                           "the new node's id, one that was never used in this cluster");
+    flags.required_node_id(
+        "id", &id_, "the ID of the new node, which must not have been used in this cluster before");
     addresses_.declare(flags);
     flags.toggle("no_promote", &no_promote_,
-                 "leave it a learner: it gets the log, but does not vote");
+                 "keep the node as a learner, which replicates the log but does not vote");
   }
   ClusterChange::Outcome execute(ClusterChange& change) override {
     return addresses_.with_addresses([&](const std::string& client, const std::string& peer) {
@@ -154,14 +159,15 @@ class AddCommand : public ChangeCommand {
   std::string success_message(const MembersView& view, double seconds) const override {
     std::string text = no_promote_
                            ? fmt::format(
-                                 "node {} is a learner ({:.1f} s). Next, once it has caught up: "
-                                 "raftkv-cli members promote --id {}\n",
-                                 id_, seconds, id_)
-                           : fmt::format("node {} votes ({:.1f} s).\n", id_, seconds);
+                                 "node {} is now a learner ({:.1f} s). Once it has caught up, run: "
+                                 "raftkv-cli members promote{} --id {}\n",
+                                 id_, seconds, shard_flag(), id_)
+                           : fmt::format("node {} is now a voter ({:.1f} s).\n", id_, seconds);
     const auto voters = std::ranges::count_if(view.members, &MemberView::voter);
     if (voters % 2 == 0) {
       text += fmt::format(
-          "{} voters survive the loss of no more nodes than {} would: add or remove one more.\n",
+          "A cluster with {} voters is no more fault-tolerant than one with {}; add or remove one "
+          "voter.\n",
           voters, voters - 1);
     }
     return text;
@@ -175,7 +181,8 @@ class AddCommand : public ChangeCommand {
 
 std::string advice_after_removal(int64_t id) {
   return fmt::format(
-      "Next: stop node {} if it runs, and delete its data directory. A new node needs a new id.\n",
+      "Next: stop node {} if it is running, and delete its data directory. A new node must use a "
+      "new ID.\n",
       id);
 }
 
@@ -184,16 +191,18 @@ class RemoveCommand : public ChangeCommand {
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
     if ((id_ == 0) != node_name_.empty()) return ChangeCommand::run(console, nodes, common);
-    console.err("raftkv-cli members remove: either --id or --name is required\n");
+    console.err("raftkv-cli members remove: specify either --id or --name\n");
     return kExitUsage;
   }
 
  protected:
   void declare_own_flags(Flags& flags) override {
     flags.node_id("id", &id_, "the node to remove");
-    flags.text("name", &node_name_, "instead of --id: its --node_name");
+    flags.text("name", &node_name_,
+               "select the node to remove by its --node_name instead of its ID");
     flags.toggle("missing-ok", &missing_ok_, "succeed even if there is no such member");
-    flags.toggle("force", &force_, "even if a majority of the others does not answer");
+    flags.toggle("force", &force_,
+                 "proceed even if too few of the remaining nodes are reachable to form a quorum");
   }
   ClusterChange::Outcome execute(ClusterChange& change) override {
     if (node_name_.empty() && !missing_ok_)
@@ -210,13 +219,15 @@ class RemoveCommand : public ChangeCommand {
     if (missing_ok_) return now;
     return std::unexpected(
         Error{ErrorCode::kErrorReply,
-              fmt::format("no member has the name {}; see raftkv-cli members list", node_name_)});
+              fmt::format("no member is named {}; see 'raftkv-cli members list'", node_name_)});
   }
   std::string success_message(const MembersView&, double seconds) const override {
-    if (id_ == 0) return "there is no such member.\n";
-    return fmt::format("node {} is removed ({:.1f} s).\n{}", id_, seconds,
-                       node_name_.empty() ? advice_after_removal(id_)
-                                          : "Next: stop it. At its next start it joins again.\n");
+    if (id_ == 0) return "no such member; nothing to remove.\n";
+    return fmt::format(
+        "node {} has been removed ({:.1f} s).\n{}", id_, seconds,
+        node_name_.empty()
+            ? advice_after_removal(id_)
+            : "Next: stop the node. If it is restarted, it will rejoin the cluster.\n");
   }
 
  private:
@@ -230,13 +241,15 @@ class PromoteCommand : public ChangeCommand {
  protected:
   void declare_own_flags(Flags& flags) override {
     flags.required_node_id("id", &id_, "the learner to promote");
-    flags.toggle("force", &force_, "even if a majority of the resulting voters does not answer");
+    flags.toggle(
+        "force", &force_,
+        "proceed even if too few voters would be reachable to form a quorum after the promotion");
   }
   ClusterChange::Outcome execute(ClusterChange& change) override {
     return change.promote(static_cast<uint64_t>(id_), force_);
   }
   std::string success_message(const MembersView&, double seconds) const override {
-    return fmt::format("node {} votes ({:.1f} s).\n", id_, seconds);
+    return fmt::format("node {} is now a voter ({:.1f} s).\n", id_, seconds);
   }
 
  private:
@@ -247,9 +260,10 @@ class PromoteCommand : public ChangeCommand {
 class UpdateCommand : public ChangeCommand {
  protected:
   void declare_own_flags(Flags& flags) override {
-    flags.required_node_id("id", &id_, "the node that moves");
+    flags.required_node_id("id", &id_, "the node whose addresses are changing");
     addresses_.declare(flags);
-    flags.toggle("force", &force_, "even if the other nodes are not a majority without it");
+    flags.toggle("force", &force_,
+                 "proceed even if the other nodes cannot form a quorum without this node");
   }
   ClusterChange::Outcome execute(ClusterChange& change) override {
     return addresses_.with_addresses([&](const std::string& client, const std::string& peer) {
@@ -258,9 +272,9 @@ class UpdateCommand : public ChangeCommand {
   }
   std::string success_message(const MembersView&, double seconds) const override {
     return fmt::format(
-        "node {} is known at its new addresses ({:.1f} s).\nNext: unless it runs there, stop it, "
-        "change its own addresses in its settings (--cluster or --listen, --standalone_listen, "
-        "--http_listen), and start it.\n",
+        "the addresses of node {} have been updated ({:.1f} s).\n"
+        "Next: if the node is not already using the new addresses, stop it, update its settings "
+        "(--cluster or --listen, --standalone_listen, --http_listen), and start it again.\n",
         id_, seconds);
   }
 
@@ -276,9 +290,12 @@ class ReplaceCommand : public ChangeCommand {
  protected:
   void declare_own_flags(Flags& flags) override {
     flags.required_node_id("id", &old_id_, "the node to remove");
-    flags.required_node_id("new_id", &new_id_, "the new node's id, one that was never used");
+    flags.required_node_id(
+        "new_id", &new_id_,
+        "the ID of the new node, which must not have been used in this cluster before");
     addresses_.declare(flags);
-    flags.toggle("force", &force_, "even if a majority of the others does not answer");
+    flags.toggle("force", &force_,
+                 "proceed even if too few of the remaining nodes are reachable to form a quorum");
   }
   ClusterChange::Outcome execute(ClusterChange& change) override {
     return addresses_.with_addresses([&](const std::string& client, const std::string& peer) {
@@ -286,7 +303,7 @@ class ReplaceCommand : public ChangeCommand {
     });
   }
   std::string success_message(const MembersView&, double seconds) const override {
-    return fmt::format("node {} votes in place of node {} ({:.1f} s).\n{}", new_id_, old_id_,
+    return fmt::format("node {} has replaced node {} as a voter ({:.1f} s).\n{}", new_id_, old_id_,
                        seconds, old_is_elsewhere_ ? advice_after_removal(old_id_) : "");
   }
 
@@ -301,7 +318,7 @@ class ReplaceCommand : public ChangeCommand {
     if (old == nullptr && before.find(new_id) == nullptr && !removed_here_) {
       return std::unexpected(
           Error{ErrorCode::kErrorReply,
-                fmt::format("node {} is not a member; to add node {}: raftkv-cli members add",
+                fmt::format("node {} is not a member; use 'raftkv-cli members add' to add node {}",
                             old_id, new_id)});
     }
     const bool same_address = old != nullptr && (old->client == client || old->peer == peer);
@@ -329,14 +346,13 @@ class ReplaceCommand : public ChangeCommand {
 class TransferCommand : public ChangeCommand {
  protected:
   void declare_own_flags(Flags& flags) override {
-    flags.node_id("to", &target_,
-                  "the new leader; default: the node that has caught up the furthest");
+    flags.node_id("to", &target_, "the new leader (default: the most up-to-date node)");
   }
   ClusterChange::Outcome execute(ClusterChange& change) override {
     return change.transfer(static_cast<uint64_t>(target_));
   }
   std::string success_message(const MembersView& view, double seconds) const override {
-    return fmt::format("node {} leads ({:.2f} s).\n", view.leader, seconds);
+    return fmt::format("node {} is now the leader ({:.2f} s).\n", view.leader, seconds);
   }
 
  private:
@@ -347,25 +363,31 @@ class TransferCommand : public ChangeCommand {
 
 CliCommandSpecs members_commands() {
   return {
-      {"members list", "who belongs to the cluster", "As the leader sees it.",
-       make_command<ListCommand>},
+      {"members list", "list the members of the cluster",
+       "Shows the membership as reported by the leader.", make_command<ListCommand>},
       {"members add", "add a node",
-       "Start it first: raftkv-server --join --node_id N --listen HOST:PORT --cluster_id ID.\n"
-       "Waits until it has caught up and votes. Repeating the command is safe.",
+       "First copy the cluster's secret file to the new machine, and start the node with\n"
+       "'raftkv-server --join --node_id N --listen HOST:PORT --shard_id ID\n"
+       "--cluster_secret_file FILE'. To find the shard ID, run 'raftkv-cli members list'.\n"
+       "This command waits until the node has caught up and become a voter. It is safe to run\n"
+       "the command again.",
        make_command<AddCommand>},
       {"members remove", "remove a node",
-       "A leader transfers leadership first. Repeat the command only if the outcome is unknown.",
+       "If the node is the leader, it transfers leadership first. Retry the command only if it\n"
+       "reports an unknown outcome.",
        make_command<RemoveCommand>},
-      {"members promote", "promote a learner to voter", "Needed only after add --no_promote.",
+      {"members promote", "promote a learner to voter",
+       "Only needed if the node was added with 'raftkv-cli members add --no_promote'.",
        make_command<PromoteCommand>},
       {"members replace", "replace a member with a new node",
-       "Adds the new node, waits until it votes, then removes the old one. With the same\n"
-       "addresses, the order is reversed. Repeating the command is safe.",
+       "Adds the new node, waits until it is a voter, then removes the old node. If the new node\n"
+       "reuses one of the old node's addresses, the old node is removed first. It is safe to run\n"
+       "the command again.",
        make_command<ReplaceCommand>},
       {"members update", "change the addresses of a member",
        "Run this before starting the node at its new addresses.", make_command<UpdateCommand>},
       {"transfer", "transfer leadership to another node",
-       "Clients wait for a few milliseconds, and no command fails.", make_command<TransferCommand>},
+       "Requests are delayed by a few milliseconds, but none fail.", make_command<TransferCommand>},
   };
 }
 

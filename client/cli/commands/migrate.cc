@@ -19,14 +19,13 @@ namespace raftkv::client {
 namespace {
 
 void declare_skipped_keys(Flags& flags, SkipRules& skip) {
-  flags.texts("skip_key", &skip.keys,
-              "leave out the key with this name; \\xNN stands for any byte");
-  flags.toggle("skip_unsupported", &skip.unsupported, "leave out all keys that RaftKV can't hold");
+  flags.texts("skip_key", &skip.keys, "skip the key with this name; use \\xNN to escape any byte");
+  flags.toggle("skip_unsupported", &skip.unsupported, "skip all keys that RaftKV does not support");
 }
 
 void declare_skipped_users_and_functions(Flags& flags, SkipRules& skip) {
   flags.texts("skip_user", &skip.users, "do not copy this ACL user");
-  flags.toggle("skip_users", &skip.all_users, "do not copy any ACL user");
+  flags.toggle("skip_users", &skip.all_users, "do not copy any ACL users");
   flags.toggle("skip_functions", &skip.functions, "do not copy the function libraries");
 }
 
@@ -54,13 +53,15 @@ class MigrateCommand : public CliCommand {
   void declare(Flags& flags) override {
     source_flags_.declare(flags, /*required=*/true);
     flags.text("spool_dir", &plan_.spool_dir,
-               "a folder with room for the source's RDB file and for its writes during the copy");
+               "directory for temporary files; it needs enough free space for the source's RDB "
+               "file and the writes that arrive during the copy");
     declare_skipped_keys(flags, plan_.skip);
     declare_skipped_users_and_functions(flags, plan_.skip);
-    flags.toggle(
-        "copy_again", &plan_.copy_again,
-        "replace the copy that an earlier run has made, even if the source has lost its keys");
-    flags.toggle("dry_run", &dry_run_, "check and show what would be replaced, and change nothing");
+    flags.toggle("copy_again", &plan_.copy_again,
+                 "discard the keys copied by an earlier run and copy them again, even if the "
+                 "source appears to have lost its data");
+    flags.toggle("dry_run", &dry_run_,
+                 "run the checks and show what would be replaced, without changing anything");
   }
 
   int run(const Console& console, const std::vector<Address>& nodes,
@@ -79,8 +80,9 @@ class MigrateCommand : public CliCommand {
 
  private:
   static std::string fate_of(const CopyReport& copy) {
-    return fmt::format("the cluster's {} would {} the source's present state, with about {}",
-                       plural(copy.keys, "key"), copy.resumes ? "catch up with" : "be replaced by",
+    return fmt::format("the cluster's {} would {} the source's current data (about {})",
+                       plural(copy.keys, "key"),
+                       copy.resumes ? "be brought up to date with" : "be replaced by",
                        plural(copy.source_keys, "key"));
   }
 
@@ -119,14 +121,14 @@ class MigrateStatusCommand : public CliCommand {
       if (target.is_shard()) object["shard"] = target.shard();
     } else {
       reporter.result(
-          target.labeled(fmt::format("migration from {}, by {}\n{}", import->source,
+          target.labeled(fmt::format("migration from {} using {}\n{}", import->source,
                                      progress.by_scan ? "SCAN" : "PSYNC", progress.text())));
     }
     if (import->idle < kMigrationSilence) return progress.trouble.empty() ? kExitOk : kExitFailed;
-    return reporter.fail(target.labeled(fmt::format(
-        "nothing has arrived for {} s, so this may be out of date. See the output of raftkv-cli "
-        "migrate; if it does not run, start it again",
-        import->idle.count() / 1000)));
+    return reporter.fail(target.labeled(
+        fmt::format("no update for {} s, so this status may be out of date. Check the output of "
+                    "the 'raftkv-cli migrate' process, and restart the process if it has stopped",
+                    import->idle.count() / 1000)));
   }
 
   std::vector<nlohmann::json> objects_;
@@ -139,20 +141,24 @@ class CutoverCommand : public CliCommand {
     flags.number("wait_ms", &plan_.wait_ms, 1, 600'000,
                  "give up if the migration does not catch up within this many milliseconds");
     flags.toggle("writers_stopped", &plan_.writers_stopped,
-                 "do not fence the source: all programs that write to it have been stopped");
+                 "confirm that you have stopped all applications that write to the source, so that "
+                 "the source does not need to be fenced");
     flags.toggle("compare_all", &plan_.compare_all,
-                 "compare and repair all keys while the writes are stopped");
+                 "compare and repair all keys while writes are paused");
     declare_skipped_users_and_functions(flags, plan_.skip);
     flags.toggle("reverse", &reverse_,
-                 "compare all keys first, and afterwards make the old server a replica of the "
-                 "cluster. That replaces its data");
+                 "compare all keys first, and make the old server a replica of the cluster after "
+                 "the cutover. This replaces the old server's data");
     flags.toggle("dry_run", &plan_.dry_run,
-                 "check and name the keys that the cluster would lack, and change nothing");
+                 "run the checks and list the keys that would be missing from the cluster, without "
+                 "changing anything");
     flags.text("reverse_to", &reverse_to_,
-               "host:port at which it reaches the cluster (default: the leader)");
-    flags.text("reverse_user", &reverse_user_, "the user as which it logs in there");
+               "the cluster address that the old server replicates from, as host:port (default: "
+               "the leader)");
+    flags.text("reverse_user", &reverse_user_, "the ACL user that the old server authenticates as");
     flags.text("reverse_password_file", &reverse_password_file_,
-               "a file whose first line is the password for that. The old server stores it");
+               "read the password for --reverse_user from the first line of this file. The "
+               "password is stored on the old server");
   }
 
   int run(const Console& console, const std::vector<Address>& nodes,
@@ -176,12 +182,11 @@ class CutoverCommand : public CliCommand {
  private:
   int preview(const Console& console, const CommonFlags& common, const Result<>& checked) const {
     if (!checked) return report_error(console, common, checked.error().text);
-    console.out(
-        common.json
-            ? dump({{"ok", true}, {"dry_run", true}, {"replaces_source", reverse_}})
-            : fmt::format(
-                  "The cluster would take over, and the source {}.\nNothing was changed.\n",
-                  reverse_ ? "would replace its data by the cluster's" : "would keep its data"));
+    console.out(common.json ? dump({{"ok", true}, {"dry_run", true}, {"replaces_source", reverse_}})
+                            : fmt::format("The cluster would take over, and the source {}.\n"
+                                          "Nothing was changed.\n",
+                                          reverse_ ? "would replace its data with the cluster's"
+                                                   : "would keep its data"));
     return kExitOk;
   }
 
@@ -209,7 +214,7 @@ class MigrateAbortCommand : public CliCommand {
  public:
   void declare(Flags& flags) override {
     flags.toggle("dry_run", &dry_run_,
-                 "show what the cluster would be left with, and change nothing");
+                 "show what data the cluster would keep, without changing anything");
   }
 
   int run(const Console& console, const std::vector<Address>& nodes,
@@ -227,18 +232,19 @@ class MigrateAbortCommand : public CliCommand {
       return reporter.fail(complete.error());
     if (!complete)
       return report_failure(console, common, complete.error(),
-                            "the migration may or may not have ended");
-    reporter.result(fmt::format(
-        "The migration has ended, and the cluster takes writes. It keeps {}, and the\n"
-        "users and functions. FLUSHALL and FUNCTION FLUSH make room for another migration.",
-        *complete ? "the keys that it has" : "an INCOMPLETE copy of the keys"));
+                            "The migration may or may not have been aborted");
+    reporter.result(
+        fmt::format("The migration was aborted, and the cluster now accepts writes. It keeps {},\n"
+                    "as well as the users and functions. Before starting another migration, run "
+                    "FLUSHALL and FUNCTION FLUSH.",
+                    *complete ? "the copied keys" : "an INCOMPLETE copy of the keys"));
     return kExitOk;
   }
 
  private:
   static std::string fate_of(const CopyReport& copy) {
     return fmt::format(
-        "the cluster would keep {} copy with {}, and get no more writes of the source",
+        "the cluster would keep {} copy of the data ({}) and stop receiving writes from the source",
         copy.complete ? "a" : "an INCOMPLETE", plural(copy.keys, "key"));
   }
 
@@ -283,23 +289,25 @@ class CompareCommand : public CliCommand {
 
 CliCommandSpecs migrate_commands() {
   return {
-      {"migrate", "copy a running Redis or Valkey, and follow its writes",
-       "Needs an empty cluster, which refuses other writes until migrate cutover or migrate\n"
-       "abort. Runs until then. After an interruption, run it again.",
+      {"migrate", "copy a running Redis or Valkey server and replicate its writes",
+       "Requires an empty cluster. The command keeps running until you run 'raftkv-cli migrate\n"
+       "cutover' or 'raftkv-cli migrate abort'. Until then, the cluster rejects writes from\n"
+       "other clients. If the command is interrupted, run it again.",
        make_command<MigrateCommand>},
-      {"migrate status", "the progress of a migration",
-       "Exits with 1 if no migration runs, or if it has lost its source or is silent.",
+      {"migrate status", "show the progress of a migration",
+       "Exits with code 1 if no migration is in progress, or if the migration has lost its\n"
+       "connection to the source or stopped reporting progress.",
        make_command<MigrateStatusCommand>},
-      {"migrate cutover", "move the writes from the source to the cluster",
-       "Pauses the writes at the source, waits for the last ones, fences the source, and ends\n"
-       "import mode. If it fails, the source accepts writes again.",
+      {"migrate cutover", "switch writes from the source to the cluster",
+       "Pauses writes on the source, waits for replication to catch up, fences the source, and\n"
+       "ends import mode. If the cutover fails, the source accepts writes again.",
        make_command<CutoverCommand>},
-      {"migrate abort", "end a migration without a cutover",
-       "Changes nothing at the source. The cluster keeps the keys that it has.",
+      {"migrate abort", "abort a migration without a cutover",
+       "Does not modify the source. The cluster keeps the keys copied so far.",
        make_command<MigrateAbortCommand>},
-      {"compare", "compare the keys of a Redis with the cluster's",
-       "Compares the type, value and TTL of every key, even during a migration. Exits with 1 and\n"
-       "names the first differences, if there are any.",
+      {"compare", "compare the cluster's keys with a Redis or Valkey server",
+       "Compares the type, value and TTL of every key; also works during a migration. If any\n"
+       "keys differ, lists the first few differences and exits with code 1.",
        make_command<CompareCommand>},
   };
 }

@@ -16,11 +16,14 @@ namespace {
 class ReshardCommand : public CliCommand {
  public:
   void declare(Flags& flags) override {
-    flags.toggle("dry_run", &dry_run_, "check and show what would be done, and change nothing");
+    flags.toggle("dry_run", &dry_run_,
+                 "run the checks and show what would be done, without changing anything");
     flags.text("spool_dir", &options_.spool_dir,
-               "a folder with room for the data of one move, which lie there unencrypted");
+               "directory for temporary files; it needs enough free space for the data transferred "
+               "in one slot move. The data is stored unencrypted");
     flags.number("patience_s", &options_.patience_s, 1, 86'400,
-                 "for how many seconds a shard may be silent, or the lag may fail to shrink");
+                 "give up after this many seconds if a shard is unresponsive or the replication "
+                 "lag is not decreasing");
     flags.toggle("force", &options_.force, force_help());
   }
 
@@ -28,10 +31,10 @@ class ReshardCommand : public CliCommand {
           const CommonFlags& common) override {
     ConsoleReporter reporter(console, common.command);
     const Result<> valid = read_arguments();
-    auto deployment =
-        valid ? DeploymentAdmin::open(nodes, common.timeout()) : std::unexpected(valid.error());
-    const Result<std::string> done = deployment ? reshard(*deployment, reporter, common.json)
-                                                : std::unexpected(deployment.error());
+    auto cluster =
+        valid ? ClusterAdmin::open(nodes, common.timeout()) : std::unexpected(valid.error());
+    const Result<std::string> done =
+        cluster ? reshard(*cluster, reporter, common.json) : std::unexpected(cluster.error());
     const int failure = valid ? kExitFailed : kExitUsage;
     if (!done && !common.json) return reporter.fail(done.error().text, failure);
     const nlohmann::json object = {{"ok", done.has_value()},
@@ -43,18 +46,20 @@ class ReshardCommand : public CliCommand {
   }
 
  protected:
-  virtual const char* force_help() const { return "although a target seems to lack room"; }
+  virtual const char* force_help() const {
+    return "proceed even if a target shard appears to have too little memory";
+  }
   virtual Result<> read_arguments() { return {}; }
-  virtual Result<MovePlan> plan(DeploymentAdmin& deployment) = 0;
+  virtual Result<MovePlan> plan(ClusterAdmin& cluster) = 0;
   // Returns the last line of the output.
   virtual Result<std::string> finish(Resharder&, size_t slots) {
-    return fmt::format("{} slots {}.", slots, dry_run_ ? "would move" : "have moved");
+    return fmt::format("{} {}.", plural(slots, "slot"), dry_run_ ? "would move" : "moved");
   }
 
   // A plan for all shards needs the slot maps of all.
-  static Result<> check_all_serve(DeploymentAdmin& deployment, uint32_t besides = 0) {
-    for (const auto& [number, shard] : deployment.shards()) {
-      if (auto serves = deployment.serving(number); !serves && number != besides)
+  static Result<> check_all_serve(ClusterAdmin& cluster, uint32_t besides = 0) {
+    for (const auto& [number, shard] : cluster.shards()) {
+      if (auto serves = cluster.serving(number); !serves && number != besides)
         return without_value(serves);
     }
     return {};
@@ -64,9 +69,9 @@ class ReshardCommand : public CliCommand {
   bool dry_run_ = false;
 
  private:
-  Result<std::string> reshard(DeploymentAdmin& deployment, Reporter& reporter, bool json) {
-    Resharder resharder(deployment, options_, reporter);
-    const auto moves = plan(deployment);
+  Result<std::string> reshard(ClusterAdmin& cluster, Reporter& reporter, bool json) {
+    Resharder resharder(cluster, options_, reporter);
+    const auto moves = plan(cluster);
     RAFTKV_TRY(moves ? resharder.check(*moves) : without_value(moves));
     size_t slots = 0;
     for (const SlotMove& move : *moves) {
@@ -78,7 +83,7 @@ class ReshardCommand : public CliCommand {
         moves_.back().update({{"keys", outcome.keys},
                               {"took_ms", outcome.took.count()},
                               {"pause_ms", outcome.longest_pause.count()}});
-        line += fmt::format("  {} in {:.1f} s; writes of shard {} waited {} ms",
+        line += fmt::format("  {} in {:.1f} s; writes on shard {} were paused for {} ms",
                             plural(outcome.keys, "key"),
                             std::chrono::duration<double>(outcome.took).count(), move.from,
                             outcome.longest_pause.count());
@@ -97,8 +102,8 @@ class ReshardCommand : public CliCommand {
 class ShardsMoveCommand : public ReshardCommand {
  public:
   void declare(Flags& flags) override {
-    flags.argument("slots", &text_, "slots and ranges, such as 0-99,200");
-    flags.required_number("to", &to_, 1, kShardsMax, "the shard that gets them");
+    flags.argument("slots", &text_, "the slots or slot ranges to move, such as 0-99,200");
+    flags.required_number("to", &to_, 1, kShardsMax, "the number of the target shard");
     ReshardCommand::declare(flags);
   }
 
@@ -106,13 +111,13 @@ class ShardsMoveCommand : public ReshardCommand {
   Result<> read_arguments() override {
     const auto slots = SlotSet::parse(text_);
     slots_ = slots.value_or(SlotSet());
-    return slots && slots->empty() ? std::unexpected("no slot is named") : without_value(slots);
+    return slots && slots->empty() ? std::unexpected("no slots specified") : without_value(slots);
   }
 
-  Result<MovePlan> plan(DeploymentAdmin& deployment) override {
+  Result<MovePlan> plan(ClusterAdmin& cluster) override {
     const auto to = static_cast<uint32_t>(to_);
-    RAFTKV_TRY(deployment.serving(to));
-    return plan_move(deployment.topology(), slots_, to);
+    RAFTKV_TRY(cluster.serving(to));
+    return plan_move(cluster.topology(), slots_, to);
   }
 
   std::string text_;
@@ -122,55 +127,58 @@ class ShardsMoveCommand : public ReshardCommand {
 
 class ShardsRebalanceCommand : public ReshardCommand {
  private:
-  Result<MovePlan> plan(DeploymentAdmin& deployment) override {
-    RAFTKV_TRY(check_all_serve(deployment));
-    return plan_rebalance(deployment.topology());
+  Result<MovePlan> plan(ClusterAdmin& cluster) override {
+    RAFTKV_TRY(check_all_serve(cluster));
+    return plan_rebalance(cluster.topology());
   }
 };
 
 class ShardsRemoveCommand : public ReshardCommand {
  public:
   void declare(Flags& flags) override {
-    flags.argument("shard", &text_, "its number");
+    flags.argument("shard", &text_, "the number of the shard to remove");
     ReshardCommand::declare(flags);
   }
 
  private:
   const char* force_help() const override {
-    return "although a target seems to lack room, or a shard without slots does not answer";
+    return "proceed even if a target shard appears to have too little memory, or if a shard that "
+           "owns no slots is unreachable";
   }
 
   Result<> read_arguments() override {
     const uint64_t number = info_number(text_).value_or(0);
-    if (number == 1) return std::unexpected("shard 1 can't be removed; remove another one");
+    if (number == 1)
+      return std::unexpected("shard 1 cannot be removed; remove another shard instead");
     if (number == 0 || number > kShardsMax) {
       return std::unexpected(
-          fmt::format("a shard has a number from 1 to {}, not '{}'", kShardsMax, text_));
+          fmt::format("the shard number must be between 1 and {}, not '{}'", kShardsMax, text_));
     }
     number_ = static_cast<uint32_t>(number);
     return {};
   }
 
-  Result<MovePlan> plan(DeploymentAdmin& deployment) override {
-    const Topology& topology = deployment.topology();
+  Result<MovePlan> plan(ClusterAdmin& cluster) override {
+    const Topology& topology = cluster.topology();
     if (topology.find(number_) == nullptr)
-      return std::unexpected(fmt::format("there is no shard {}", number_));
-    RAFTKV_TRY(check_all_serve(deployment, number_));
+      return std::unexpected(fmt::format("shard {} does not exist", number_));
+    RAFTKV_TRY(check_all_serve(cluster, number_));
     if (topology.find(number_)->left) return MovePlan();
-    const Result<ShardAdmin>& shard = deployment.shards().at(number_);
+    const Result<ShardAdmin>& shard = cluster.shards().at(number_);
     const bool has_slots = !topology.slots.slots_of(number_).empty();
     if ((shard && shard->is_connected()) || (!has_slots && options_.force))
       return plan_removal(topology, number_);
-    return std::unexpected(fmt::format(
-        "{}. If it is lost, {}", deployment.serving(number_).error().text,
-        has_slots ? "run raftkv-cli shards replace first" : "give --force: it has no slots"));
+    return std::unexpected(fmt::format("{}. If the shard is permanently lost, {}",
+                                       cluster.serving(number_).error().text,
+                                       has_slots ? "run 'raftkv-cli shards replace' first"
+                                                 : "use --force to remove it (it owns no slots)"));
   }
 
   Result<std::string> finish(Resharder& resharder, size_t) override {
     RAFTKV_TRY(resharder.check_last_handoffs(number_));
     if (dry_run_) return fmt::format("Shard {} would be removed.", number_);
     RAFTKV_TRY(resharder.retire(number_));
-    return fmt::format("Shard {} is removed. Its nodes can be stopped now.", number_);
+    return fmt::format("Shard {} has been removed. You can now stop its nodes.", number_);
   }
 
   std::string text_;
@@ -181,14 +189,16 @@ class ShardsAbortCommand : public ReshardCommand {
  public:
   void declare(Flags& flags) override {
     flags.toggle("dry_run", &dry_run_,
-                 "show the slots that are being imported, and change nothing");
+                 "show which slots are being imported, without changing anything");
   }
 
  private:
-  Result<MovePlan> plan(DeploymentAdmin& deployment) override {
-    for (const auto& [number, shard] : deployment.shards()) {
+  Result<MovePlan> plan(ClusterAdmin& cluster) override {
+    for (const auto& [number, shard] : cluster.shards()) {
       if (shard) importing_ = importing_ | shard->record().importing;
-      if (!shard) unasked_ = std::unexpected(shard.error().text + ". It may still import slots");
+      if (!shard)
+        unasked_ =
+            std::unexpected(shard.error().text + ". That shard may still be importing slots");
     }
     return MovePlan();
   }
@@ -199,9 +209,9 @@ class ShardsAbortCommand : public ReshardCommand {
     if (done && !dry_run_) done = resharder.settle();
     if (done) done = unasked_;
     if (!done) return std::unexpected(done.error());
-    if (slots->empty()) return "No migration runs.";
-    return fmt::format("The migration of the slots {} {}; they stay where they are.",
-                       slots_text(*slots), dry_run_ ? "would end" : "has ended");
+    if (slots->empty()) return "No slot move is in progress.";
+    return fmt::format("The move of slots {} {}; the slots stay on their source shard.",
+                       slots_text(*slots), dry_run_ ? "would be aborted" : "was aborted");
   }
 
   SlotSet importing_;
@@ -212,17 +222,19 @@ class ShardsAbortCommand : public ReshardCommand {
 
 CliCommandSpecs reshard_commands() {
   return {
-      {"shards rebalance", "spread the slots evenly over the shards",
-       "No downtime: each move pauses writes at its source for a few milliseconds. After an\n"
-       "interruption, run it again.",
+      {"shards rebalance", "distribute the slots evenly across the shards",
+       "Requires no downtime: each move pauses writes on its source shard for a few\n"
+       "milliseconds. If the command is interrupted, run it again.",
        make_command<ShardsRebalanceCommand>},
-      {"shards move", "move slots to a shard", "Like shards rebalance, but for the given slots.",
+      {"shards move", "move slots to a shard",
+       "Like 'raftkv-cli shards rebalance', but moves only the specified slots.",
        make_command<ShardsMoveCommand>},
-      {"shards remove", "move all slots of a shard away, and remove it",
-       "Stop its nodes only when this has succeeded. After an interruption, run it again.",
+      {"shards remove", "move all slots off a shard, then remove the shard",
+       "Do not stop the shard's nodes until this command has succeeded. If the command is\n"
+       "interrupted, run it again.",
        make_command<ShardsRemoveCommand>},
-      {"shards abort", "end the running or interrupted move",
-       "Its slots stay at their source, and the target deletes its copy.",
+      {"shards abort", "abort a running or interrupted slot move",
+       "The slots stay on the source shard, and the target shard deletes its copy.",
        make_command<ShardsAbortCommand>},
   };
 }

@@ -17,8 +17,8 @@ namespace {
 
 constexpr char kNewest[] = "newest";
 constexpr char kSourceHelp[] =
-    "the location of a backup (a directory, s3://bucket/path, or remote:path of rclone), one "
-    "archive in it, or the data directory of a node";
+    "a backup location (a directory, s3://bucket/path, or an rclone remote:path), a single archive "
+    "in that location, or a node's data directory";
 
 // This process becomes raftkv-server; returns only on failure.
 int exec_server(const Console& console, std::vector<std::string> arguments, bool json) {
@@ -35,9 +35,10 @@ int exec_server(const Console& console, std::vector<std::string> arguments, bool
 class BackupVerifyCommand : public CliCommand {
  public:
   void declare(Flags& flags) override {
-    flags.argument("from", &from_, "the location, as raftkv-cli backup gets it");
-    flags.number("digest_wait_s", &digest_wait_s_, 0, 86'400,
-                 "how long to wait for the digest that follows a new snapshot, in seconds");
+    flags.argument("from", &from_, "the backup location, as passed to 'raftkv-cli backup --to'");
+    flags.number(
+        "digest_wait_s", &digest_wait_s_, 0, 86'400,
+        "how long to wait for the cluster to compute a digest after a new snapshot, in seconds");
   }
   bool takes_shard() const override { return true; }
 
@@ -67,7 +68,7 @@ class BackupVerifyCommand : public CliCommand {
     for (const std::string warning : report->at("warnings")) notify("warning: " + warning);
     console.out(common.json ? dump(*report)
                             : fmt::format("{}: restored keys={} index={} time={}; the digest at "
-                                          "index {} is the cluster's\n",
+                                          "index {} matches the cluster's\n",
                                           report->value("archive", ""), report->at("keys").dump(),
                                           report->at("index").dump(), report->at("time").dump(),
                                           report->at("compared_index").dump()));
@@ -99,17 +100,19 @@ class RestoreCommand : public CliCommand {
     flags.argument("from", &from_, kSourceHelp);
     flags.required_text(
         "out", &out_,
-        "the RDB file to write; it must not exist. With shards, dump.rdb stands for "
-        "dump.shard-1.rdb and so on");
+        "the RDB file to write, which must not exist yet. For a sharded cluster, one file is "
+        "written per shard: dump.rdb becomes dump.shard-1.rdb and so on");
     flags.text("until", &until_,
-               "restore the writes up to this time: '2026-12-26 14:02:11', local or with a zone");
+               "restore to this point in time, such as '2026-12-26 14:02:11'. The time is "
+               "interpreted as local time unless it includes a time zone");
     flags.number("before_index", &before_index_, 2, INT64_MAX,
-                 "restore the writes before this log entry instead");
+                 "restore to just before the log entry with this index; an alternative to --until");
     flags.text("slots", &slots_,
-               "with --shard: take each of these slots, such as 0-99,200, from the archive that "
-               "has its newest state");
-    flags.text("deployment", &deployment_,
-               "if the location has the shards of several deployments: the id of one");
+               "the slots to restore, such as 0-99,200; requires --shard. Each slot is restored "
+               "from the archive that has the most recent data for it");
+    flags.text(
+        "cluster_id", &cluster_id_,
+        "the ID of the cluster to restore, if the location contains backups of several clusters");
   }
   bool takes_shard() const override { return true; }
 
@@ -119,7 +122,7 @@ class RestoreCommand : public CliCommand {
                                           fmt::format("--restore_before_index={}", before_index_),
                                           fmt::format("--restore_shard={}", common.shard),
                                           "--restore_slots=" + slots_,
-                                          "--restore_deployment=" + deployment_};
+                                          "--restore_cluster_id=" + cluster_id_};
     // An empty --until, as from an unset shell variable, is passed as " ", which the server
     // refuses.
     if (until_ != kNewest)
@@ -133,24 +136,26 @@ class RestoreCommand : public CliCommand {
   std::string until_ = kNewest;
   int64_t before_index_ = 0;
   std::string slots_;
-  std::string deployment_;
+  std::string cluster_id_;
 };
 
 }  // namespace
 
 CliCommandSpecs restore_commands() {
   return {
-      {"backup list", "what an archive or a data directory can restore",
-       "Checks all files, and shows the times, the gaps and the flushes. Asks no node.\n"
-       "Exits with 1 if a file is damaged, or if nothing can be restored.",
+      {"backup list", "show what can be restored from an archive or a data directory",
+       "Checks all files and lists the restorable time ranges, any gaps, and any FLUSHALL or\n"
+       "FLUSHDB commands. Does not contact any node. Exits with code 1 if a file is damaged or\n"
+       "nothing can be restored.",
        make_command<BackupListCommand>},
-      {"backup verify", "prove by a trial restore that a backup works",
-       "Restores the newest state, compares it with the cluster's digest, and tells the cluster\n"
-       "the result. Needs raftkv-server, as much memory as a node, and room in TMPDIR.",
+      {"backup verify", "verify a backup with a test restore",
+       "Restores the latest state, compares it with the cluster's digest, and reports the result\n"
+       "to the cluster. Requires raftkv-server, as much memory as a node, and free space in\n"
+       "TMPDIR.",
        make_command<BackupVerifyCommand>},
-      {"restore", "write the data of an earlier moment to an RDB file",
-       "From an archive, or from the data directory of a node, which may be running. Asks no\n"
-       "node, and changes nothing. Needs raftkv-server, and as much memory as a node.",
+      {"restore", "restore a backup to an RDB file, at a chosen point in time",
+       "Reads an archive or a node's data directory, even while that node is running. Does not\n"
+       "contact or modify the cluster. Requires raftkv-server and as much memory as a node.",
        make_command<RestoreCommand>},
   };
 }

@@ -37,11 +37,11 @@ int print_shards_outcome(const Console& console, const CommonFlags& common,
 std::string shard_activity_text(const ShardReport& report) {
   std::string text(report.record.replaced ? "replaced" : name_of(report.phase));
   if (!report.record.importing.empty()) {
-    text += ", imports " + slots_text(report.record.importing);
+    text += ", importing " + slots_text(report.record.importing);
     if (report.import_idle_ms >= 10'000)
-      text += fmt::format(" (no mover for {} s)", report.import_idle_ms / 1000);
+      text += fmt::format(" (no progress for {} s)", report.import_idle_ms / 1000);
   }
-  return report.record.trimming ? text + ", deletes foreign keys" : text;
+  return report.record.cleaning ? text + ", cleaning up" : text;
 }
 
 class ShardsListCommand : public CliCommand {
@@ -50,20 +50,20 @@ class ShardsListCommand : public CliCommand {
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
-    auto deployment = DeploymentAdmin::open(nodes, common.timeout());
-    if (!deployment) return report_error(console, common, deployment.error().text);
-    const Topology& topology = deployment->topology();
-    if (!deployment->outdated_nodes().empty())
-      console.err(fmt::format("raftkv-cli shards: {}\n", deployment->outdated_nodes()));
+    auto cluster = ClusterAdmin::open(nodes, common.timeout());
+    if (!cluster) return report_error(console, common, cluster.error().text);
+    const Topology& topology = cluster->topology();
+    if (!cluster->outdated_nodes().empty())
+      console.err(fmt::format("raftkv-cli shards: {}\n", cluster->outdated_nodes()));
     std::string errors;
-    for (const auto& [number, shard] : deployment->shards()) {
+    for (const auto& [number, shard] : cluster->shards()) {
       add_shard_row(number, shard, topology);
-      if (const auto serves = deployment->serving(number); !serves)
+      if (const auto serves = cluster->serving(number); !serves)
         errors += fmt::format("raftkv-cli shards: {}\n", serves.error().text);
     }
     if (common.json) {
       console.out(dump(
-          {{"ok", errors.empty()}, {"deployment", topology.deployment}, {"shards", objects_}}, 2));
+          {{"ok", errors.empty()}, {"cluster_id", topology.cluster_id}, {"shards", objects_}}, 2));
     } else {
       console.out(format_table(rows_));
       console.err(errors);
@@ -87,7 +87,7 @@ class ShardsListCommand : public CliCommand {
                      std::to_string(addresses.size()),
                      shard ? shard_activity_text(report) : "unreachable", slots_text(slots)});
     nlohmann::json object = {{"shard", number},
-                             {"cluster_id", info.cluster_id},
+                             {"shard_id", info.shard_id},
                              {"state", shard ? name_of(report.phase) : "unreachable"},
                              {"slot_count", slots.size()},
                              {"slots", slots.text()},
@@ -98,7 +98,7 @@ class ShardsListCommand : public CliCommand {
                      {"used_memory", report.used_memory},
                      {"maxmemory", report.maxmemory},
                      {"importing", report.record.importing.text()},
-                     {"trimming", report.record.trimming}});
+                     {"cleaning", report.record.cleaning}});
     } else {
       object["error"] = shard.error().text;
     }
@@ -110,20 +110,20 @@ class ShardsListCommand : public CliCommand {
   nlohmann::json objects_ = nlohmann::json::array();
 };
 
-// A list with commas names nodes of one cluster, unlike that of --nodes. Nodes that are down pass.
-Result<> check_one_cluster(const std::vector<Address>& addresses, const ShardAdmin& cluster) {
+// A list with commas names nodes of one shard, unlike that of --nodes. Nodes that are down pass.
+Result<> check_one_shard(const std::vector<Address>& addresses, const ShardAdmin& group) {
   for (const Address& address : addresses) {
-    if (addresses.size() == 1 || std::ranges::count(cluster.nodes(), address) != 0) continue;
-    ClusterClient node({address}, {.command_timeout = cluster.timeout()});
+    if (addresses.size() == 1 || std::ranges::count(group.nodes(), address) != 0) continue;
+    ClusterClient node({address}, {.command_timeout = group.timeout()});
     const auto report = read_shard_report(node);
-    if (!report || report->self.cluster_id == cluster.report().self.cluster_id) continue;
+    if (!report || report->self.shard_id == group.report().self.shard_id) continue;
     return std::unexpected(
-        "these addresses belong to different clusters; separate clusters by spaces, not by commas");
+        "these addresses belong to different shards; separate shards with spaces, not commas");
   }
   return {};
 }
 
-// A command that is given one address of each of some clusters.
+// A command that takes one address for each of several shards.
 class ShardsJoinCommand : public CliCommand {
  public:
   enum class Kind : uint8_t { kCreate, kAdd, kReplace };
@@ -131,22 +131,25 @@ class ShardsJoinCommand : public CliCommand {
 
   void declare(Flags& flags) override {
     if (kind_ == Kind::kAdd) {
-      flags.argument("address", &addresses_.emplace_back(), "host:port of a node of the new shard");
+      flags.argument("address", &addresses_.emplace_back(), "host:port of a node in the new shard");
     } else {
-      flags.arguments("address", &addresses_, "host:port of one node of each cluster");
+      flags.arguments("address", &addresses_, "host:port of one node in each shard");
     }
     if (kind_ == Kind::kReplace) {
-      flags.toggle("yes_i_accept_data_loss", &accepts_loss_,
-                   "the writes that these clusters lack are lost for good");
+      flags.toggle(
+          "yes_i_accept_data_loss", &accepts_loss_,
+          "confirm that any writes missing from the replacement shards will be permanently lost");
     }
     flags.toggle("force", &options_.force,
                  kind_ == Kind::kAdd
-                     ? "although programs would break, or the new shard has users or libraries"
-                 : kind_ == Kind::kCreate
-                     ? "although users or libraries would be overwritten, or slots are missing"
-                     : "although another shard's archive may have keys that these clusters lack");
+                     ? "proceed even if sharding would break existing applications, or if the new "
+                       "shard has its own users or function libraries"
+                 : kind_ == Kind::kCreate ? "proceed even if users or function libraries would be "
+                                            "overwritten, or if the data for some slots is missing"
+                                          : "proceed even if another shard's archive may contain "
+                                            "keys that are missing from the replacement shards");
     flags.toggle("dry_run", &options_.dry_run,
-                 "check and show what would be done, and change nothing");
+                 "run the checks and show what would be done, without changing anything");
   }
 
   int run(const Console& console, const std::vector<Address>& nodes,
@@ -155,28 +158,29 @@ class ShardsJoinCommand : public CliCommand {
       return print_shards_outcome(console, common, outcome, options_.dry_run, failure);
     };
     if (kind_ == Kind::kReplace && !accepts_loss_ && !options_.dry_run) {
-      return finish(std::unexpected("the writes that these clusters lack will be lost for good. "
-                                    "--dry_run shows which. Stop the old nodes; then give "
-                                    "--yes_i_accept_data_loss"),
-                    kExitUsage);
+      return finish(
+          std::unexpected("any writes missing from the replacement shards will be permanently "
+                          "lost. Use --dry_run to see what is affected. To proceed, stop the old "
+                          "nodes, then rerun with --yes_i_accept_data_loss"),
+          kExitUsage);
     }
     const std::chrono::milliseconds timeout = common.timeout();
-    std::vector<ShardAdmin> clusters;
+    std::vector<ShardAdmin> groups;
     for (const std::string& text : addresses_) {
       const auto addresses = parse_addresses(text);
       if (!addresses) return finish(std::unexpected(addresses.error()), kExitUsage);
-      auto cluster = ShardAdmin::open(*addresses, timeout);
-      if (!cluster) return finish(std::unexpected(cluster.error()), kExitFailed);
-      if (auto one = check_one_cluster(*addresses, *cluster); !one)
+      auto group = ShardAdmin::open(*addresses, timeout);
+      if (!group) return finish(std::unexpected(group.error()), kExitFailed);
+      if (auto one = check_one_shard(*addresses, *group); !one)
         return finish(std::unexpected(one.error()), kExitUsage);
-      clusters.push_back(*std::move(cluster));
+      groups.push_back(*std::move(group));
     }
     if (kind_ == Kind::kCreate)
-      return finish(create_deployment(std::move(clusters), options_), kExitFailed);
-    auto deployment = DeploymentAdmin::open(nodes, timeout);
-    if (!deployment) return finish(std::unexpected(deployment.error()), kExitFailed);
-    return finish(kind_ == Kind::kAdd ? add_shard(*deployment, std::move(clusters[0]), options_)
-                                      : replace_shards(*deployment, std::move(clusters), options_),
+      return finish(create_cluster(std::move(groups), options_), kExitFailed);
+    auto cluster = ClusterAdmin::open(nodes, timeout);
+    if (!cluster) return finish(std::unexpected(cluster.error()), kExitFailed);
+    return finish(kind_ == Kind::kAdd ? add_shard(*cluster, std::move(groups[0]), options_)
+                                      : replace_shards(*cluster, std::move(groups), options_),
                   kExitFailed);
   }
 
@@ -191,21 +195,22 @@ class ShardsJoinCommand : public CliCommand {
 
 CliCommandSpecs shards_commands() {
   return {
-      {"shards", "the slots, keys and state of each shard",
-       "Exits with 1 if a shard does not serve.", make_command<ShardsListCommand>},
-      {"shards create", "join empty or restored clusters as shards",
-       "Each has its number from its setting `shard`, or from its restored data. One restored\n"
-       "shard alone becomes an ordinary cluster. Repeating the command is safe, and tells the\n"
-       "shards each other's present addresses.",
+      {"shards", "show the slots, keys and state of each shard",
+       "Exits with code 1 if any shard is not serving requests.", make_command<ShardsListCommand>},
+      {"shards create", "create a cluster from empty or restored shards",
+       "Each shard's number comes from its `shard` setting or from its restored data. If you\n"
+       "specify only one restored shard, it becomes an unsharded cluster. It is safe to run the\n"
+       "command again; doing so updates every shard with the current addresses of the others.",
        make_command<ShardsJoinCommand, ShardsJoinCommand::Kind::kCreate>},
-      {"shards add", "add an empty cluster as a shard",
-       "Start it first, with a free number as its setting `shard`, and with the same secret. It\n"
-       "gets slots by shards rebalance. Repeating the command is safe.",
+      {"shards add", "add an empty shard to the cluster",
+       "Start the new shard first. It needs an unused number in its `shard` setting, and the\n"
+       "same cluster secret as the other shards. After adding the shard, move slots to it with\n"
+       "'raftkv-cli shards rebalance'. It is safe to run either command again.",
        make_command<ShardsJoinCommand, ShardsJoinCommand::Kind::kAdd>},
-      {"shards replace", "replace lost shards with restored or empty clusters",
-       "Stop the old nodes first: until they reach another shard, they serve their clients.\n"
-       "--nodes names a surviving shard. All survivors must answer. Repeating the command\n"
-       "is safe.",
+      {"shards replace", "replace lost shards with restored or empty ones",
+       "Stop the old nodes first, because they keep serving clients until they contact another\n"
+       "shard. Point --nodes at a surviving shard. All surviving shards must be reachable. It is\n"
+       "safe to run the command again.",
        make_command<ShardsJoinCommand, ShardsJoinCommand::Kind::kReplace>},
   };
 }

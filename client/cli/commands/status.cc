@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "base/plural.h"
 #include "client/admin/diagnosis.h"
 #include "client/admin/known_error.h"
 #include "client/admin/node_status.h"
@@ -31,7 +32,7 @@ std::string lag_text(const ClusterStatus& status, const NodeStatus& node) {
 }
 
 std::string_view node_state_name(const ClusterStatus& status, const NodeStatus& node) {
-  if (node.refused) return "refuses";
+  if (node.refused) return "error";
   if (!node.up()) return "unreachable";
   const std::string_view membership = node.member_state;
   if (membership == "removed" || membership == "waiting") return membership;
@@ -56,8 +57,10 @@ std::string unfinished_work(const ClusterStatus& status) {
 
 std::string summary(const ClusterStatus& status) {
   if (const auto mixed = status.mixed()) return fmt::format("{}\n{}\n", mixed->what, mixed->advice);
-  std::string text = fmt::format("leader: {}, {} of {} members up", leader_name(status.leader_id),
-                                 status.up, status.members);
+  const std::string members = status.members == 1
+                                  ? plural(status.up, "member")
+                                  : fmt::format("{} of {} members", status.up, status.members);
+  std::string text = fmt::format("leader: {}, {} up", leader_name(status.leader_id), members);
   if (status.healthy()) return text + "\n" + unfinished_work(status);
   for (const NodeStatus& node : status.nodes) {
     const KnownError* known_error = node.refused ? node.known_error : nullptr;
@@ -72,14 +75,15 @@ std::string summary(const ClusterStatus& status) {
     return fmt::format("{}.\n{}\n{}\n", text, finding.what, finding.advice);
   }
   if (std::ranges::none_of(status.nodes, &NodeStatus::up)) {
-    return text + ": no node answers at these addresses; check --nodes, and that the nodes run\n";
+    return text +
+           ": no node is reachable at these addresses; check --nodes and make sure the nodes are "
+           "running\n";
   }
-  text += status.up > status.members / 2
-              ? ": an election may be running, ask again"
-              : fmt::format(
-                    ": {} must be up before anything can be written; start the others, or "
-                    "check --nodes",
-                    status.members / 2 + 1);
+  text += status.up > status.members / 2 ? ": an election may be in progress; try again"
+                                         : fmt::format(
+                                               ": the cluster needs at least {} to accept writes; "
+                                               "start the other nodes, or check --nodes",
+                                               status.members / 2 + 1);
   return text + "\n";
 }
 
@@ -142,7 +146,7 @@ Json json_of(const ClusterStatus& status) {
     if (const auto lag = status.lag_of(node)) one["lag"] = *lag;
     if (node.up()) {
       one.update({{"id", node.id},
-                  {"role", node.role},
+                  {"role", role_text(node)},
                   {"term", node.term},
                   {"leader", node.leader_id},
                   {"commit_index", node.commit_index},
@@ -165,21 +169,22 @@ Json json_of(const ClusterStatus& status) {
 }
 
 std::string shard_heading(const ProbedShard& shard) {
-  if (!shard.listed) return fmt::format("shard {}, but not of this deployment\n", shard.number);
+  if (!shard.listed) return fmt::format("shard {} (not part of this cluster)\n", shard.number);
   const NodeStatus* leader = shard.status.leader();
   const bool waits = leader != nullptr && shard.status.healthy() && !shard.serves();
-  return fmt::format("shard {}: {} slots{}\n", shard.number, shard.slots.size(),
-                     waits ? ", which it does not serve; see raftkv-cli doctor" : "");
+  return fmt::format("shard {}: {}{}\n", shard.number, plural(shard.slots.size(), "slot"),
+                     waits ? ", not serving; run 'raftkv-cli doctor' for details" : "");
 }
 
 class StatusCommand : public CliCommand {
  public:
   void declare(Flags& flags) override {
-    flags.toggle("long", &long_, "all figures of each node, one per line, instead of the table");
+    flags.toggle("long", &long_,
+                 "show all fields of each node, one per line, instead of the table");
     flags.toggle("watch", &watch_,
-                 "keep refreshing the state until q or Ctrl-C. If the output is not a "
-                 "terminal, print a block of text each time");
-    flags.number("interval", &interval_s_, 1, 3600, "seconds between two updates of --watch");
+                 "refresh continuously until you press q or Ctrl-C. If the output is not a "
+                 "terminal, print a block of text at each refresh");
+    flags.number("interval", &interval_s_, 1, 3600, "refresh interval for --watch, in seconds");
   }
   bool takes_shard() const override { return true; }
 
@@ -187,11 +192,11 @@ class StatusCommand : public CliCommand {
           const CommonFlags& common) override {
     if (watch_ && (common.json || long_))
       return report_usage_error(console, common,
-                                "--watch has its own form, without --json and --long");
+                                "--watch cannot be combined with --json or --long");
     if (watch_)
       return watch_cluster(console, nodes, common.shard, std::chrono::seconds(interval_s_));
     const auto timeout = std::chrono::milliseconds(std::min(kStatusTimeoutMs, common.timeout_ms));
-    const std::vector<ProbedShard> shards = DeploymentProbe(nodes, common.shard).ask(timeout);
+    const std::vector<ProbedShard> shards = ClusterProbe(nodes, common.shard).ask(timeout);
     if (shards.empty()) return report_error(console, common, no_such_shard(common.shard));
     if (shards.size() > 1) return print_shards(console, shards, common.json);
     const ClusterStatus& status = shards.front().status;
@@ -199,7 +204,7 @@ class StatusCommand : public CliCommand {
     std::string text = text_of(status);
     if (status.healthy() && shards.front().has_not_joined()) {
       object.update({{"healthy", false}, {"joined", false}});
-      text += "But this cluster has not joined the other shards; see raftkv-cli doctor\n";
+      text += "This shard has not joined the cluster; run 'raftkv-cli doctor' for details\n";
     }
     console.out(common.json ? dump(object, 2) : text);
     return object["healthy"] == true ? kExitOk : kExitFailed;
@@ -224,7 +229,7 @@ class StatusCommand : public CliCommand {
       text += shard_heading(shard) + text_of(shard.status) + "\n";
     }
     console.out(json ? dump({{"healthy", healthy}, {"shards", std::move(objects)}}, 2)
-                     : fmt::format("{}{} of {} shards serve\n", text, serving, shards.size()));
+                     : fmt::format("{}{} of {} shards serving\n", text, serving, shards.size()));
     return healthy ? kExitOk : kExitFailed;
   }
 
@@ -237,9 +242,9 @@ class StatusCommand : public CliCommand {
 
 CliCommandSpecs status_commands() {
   return {
-      {"status", "the leader, and each node's role and lag",
-       "Queries each node directly. Exits with 0 if a leader is known and a majority is up.\n"
-       "--watch shows what happens as it happens.",
+      {"status", "show the leader, and each node's role and lag",
+       "Queries each node directly. Exits with code 0 if there is a leader and a majority of\n"
+       "nodes are up. Use --watch for a live view.",
        make_command<StatusCommand>},
   };
 }

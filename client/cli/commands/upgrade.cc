@@ -64,8 +64,8 @@ std::string versions_as_text(const Versions& versions) {
   std::string text = format_table(rows) + fmt::format("cluster version: {}\n", versions.cluster);
   if (!versions.unfinished()) return text;
   return text +
-         "The upgrade is unfinished. When all nodes run the new release, and you want to keep it: "
-         "raftkv-cli upgrade finish\n";
+         "The upgrade is unfinished. Once all nodes are running the new release and you no longer "
+         "need to roll back, run: raftkv-cli upgrade finish\n";
 }
 
 class UpgradeCommand : public CliCommand {
@@ -81,7 +81,8 @@ class UpgradeCommand : public CliCommand {
     if (shards && is_finish_command_ && common.shard == 1) {
       if (const auto others = find_shards(nodes, 0, common.timeout());
           !others || others->size() > 1)
-        shards = std::unexpected("shard 1 must be the last; leave --shard out");
+        shards = std::unexpected(
+            "the upgrade must be finished on shard 1 last; run this command without --shard");
     }
     if (!shards) return report_error(console, common, shards.error().text);
     // Shard 1 orders the changes of users, libraries and settings. None of these may be too new for
@@ -91,7 +92,8 @@ class UpgradeCommand : public CliCommand {
     return run_on_shards(
         console, common.json, *shards, [&](const Console& own, const ProbedShard& shard) {
           if (is_finish_command_ && shard.number == 1 && worst != kExitOk)
-            return report_error(own, common, "left as it is until the others have finished");
+            return report_error(own, common,
+                                "skipped, because the other shards must finish the upgrade first");
           const int code = run_on(own, shard.nodes, common);
           worst = std::max(worst, code);
           return code;
@@ -107,7 +109,7 @@ class UpgradeCommand : public CliCommand {
         is_finish_command_ ? client.command({"RAFT.UPGRADE", "FINISH"}, Retry::kSafe) : Reply();
     if (result) result = client.command({"RAFT.UPGRADE", "STATUS"}, Retry::kRead);
     if (!result) {
-      return report_failure(console, common, result.error(), "repeating the command is safe");
+      return report_failure(console, common, result.error(), "It is safe to run the command again");
     }
     const Versions versions = parse_versions(*result);
     console.out(common.json ? versions_as_json(versions) : versions_as_text(versions));
@@ -121,12 +123,13 @@ class UpgradeCommand : public CliCommand {
 
 CliCommandSpecs upgrade_commands() {
   return {
-      {"upgrade status", "the cluster version, and what each node supports",
-       "An upgrade is unfinished while a node supports a newer version than the cluster has.",
+      {"upgrade status", "show the cluster version and the version that each node supports",
+       "An upgrade is reported as unfinished if any node supports a version newer than the\n"
+       "cluster version.",
        make_command<UpgradeCommand, false>},
-      {"upgrade finish", "let the cluster use what the new release has added",
-       "All nodes must run the new release. After this, no node can roll back.\n"
-       "Repeating the command is safe.",
+      {"upgrade finish", "finish an upgrade and enable the features of the new release",
+       "All nodes must be running the new release. Afterwards, nodes can no longer be rolled\n"
+       "back. It is safe to run the command again.",
        make_command<UpgradeCommand, true>},
   };
 }

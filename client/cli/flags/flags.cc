@@ -79,7 +79,7 @@ void Flags::text(std::string_view name, std::string* value, std::string_view hel
 
 void Flags::texts(std::string_view name, std::vector<std::string>* values, std::string_view help) {
   Flag& flag = add(name, help, "TEXT");
-  flag.help += " (may be given several times)";
+  flag.help += " (can be repeated)";
   flag.repeatable = true;
   flag.set = [values](const std::string& text) {
     values->push_back(text);
@@ -97,14 +97,14 @@ void Flags::argument(std::string_view name, std::string* value, std::string_view
   required_text(name, value, help);
 
   flags_.back().positional = true;
-  flags_.back().help += "; the name may be left out";
+  flags_.back().help += "; can also be passed as a positional argument";
 }
 
 void Flags::arguments(std::string_view name, std::vector<std::string>* values,
                       std::string_view help) {
   texts(name, values, help);
   flags_.back().required = flags_.back().positional = true;
-  flags_.back().help += "; the name may be left out";
+  flags_.back().help += "; can also be passed as a positional argument";
 }
 
 void Flags::number(std::string_view name, int64_t* value, int64_t min, int64_t max,
@@ -131,7 +131,7 @@ Flags::Flag& Flags::add_number(std::string_view name, int64_t* value, int64_t mi
 
 void Flags::node_id(std::string_view name, int64_t* id, std::string_view help) {
   Flag& flag = add(name, help, "ID");
-  flag.allowed = "a node's id, such as 2 or n2";
+  flag.allowed = "a node ID such as 2 or n2";
   flag.set = [=](const std::string& text) {
     return read_number(text.starts_with('n') ? text.substr(1) : text, int64_t{1}, INT64_MAX, id);
   };
@@ -153,7 +153,7 @@ void Flags::share(std::string_view name, double* value, std::string_view help) {
 void Flags::duration(std::string_view name, std::optional<std::chrono::seconds>* value,
                      std::string_view help, std::string_view zero_word) {
   Flag& flag = add(name, help, "TIME");
-  flag.allowed = "a time such as 30m, 6h or 7d";
+  flag.allowed = "a duration such as 30m, 6h or 7d";
   flag.set = [=](const std::string& text) {
     *value = !text.empty() && text == zero_word ? std::chrono::seconds(0) : parse_duration(text);
     return value->has_value();
@@ -186,7 +186,7 @@ Flags::Flag* Flags::next_positional() {
 // Returns the error for an unknown flag, with a hint for typos and for redis-cli's host and port.
 std::string Flags::unknown(std::string_view name) const {
   if (name == "p" || name == "port" || name == "host") {
-    return "the nodes are given as --nodes HOST:PORT";
+    return "specify the nodes with --nodes HOST:PORT";
   }
   std::vector<std::string> names;
   for (const Flag& flag : flags_) names.push_back(flag.name);
@@ -198,35 +198,35 @@ std::string Flags::unknown(std::string_view name) const {
 Result<> Flags::parse(std::span<const std::string> args) {
   for (size_t i = 0; i < args.size(); ++i) {
     const std::string_view arg = args[i];
-    if (arg == "-p") return std::unexpected(unknown("p"));
+    if (arg == "-h" || arg == "-p") return std::unexpected(unknown("p"));
     if (!arg.starts_with("--")) {
       if (Flag* positional = next_positional(); positional != nullptr) {
         positional->given = positional->set(args[i]);
         continue;
       }
-      return std::unexpected(fmt::format("unexpected argument '{}': flags begin with --", arg));
+      return std::unexpected(fmt::format("unexpected argument '{}'; flags start with --", arg));
     }
     const size_t equals = arg.find('=');
     const std::string_view name = arg.substr(2, equals == arg.npos ? equals : equals - 2);
     Flag* flag = find(with_underscores(name));
     if (flag == nullptr) return std::unexpected(unknown(name));
     if (flag->given && !flag->repeatable)
-      return std::unexpected(fmt::format("--{} is given twice", name));
+      return std::unexpected(fmt::format("--{} was specified more than once", name));
     std::string value = "true";
     if (equals != arg.npos) {
       value = arg.substr(equals + 1);
     } else if (!flag->kind.empty()) {
-      if (++i == args.size()) return std::unexpected(fmt::format("--{} needs a value", name));
+      if (++i == args.size()) return std::unexpected(fmt::format("--{} requires a value", name));
       value = args[i];
     }
     if (!flag->set(value)) {
-      return std::unexpected(fmt::format("--{} takes {}, not '{}'", name, flag->allowed, value));
+      return std::unexpected(fmt::format("--{} must be {}, not '{}'", name, flag->allowed, value));
     }
     flag->given = true;
   }
   for (const Flag& flag : flags_) {
     if (flag.required && !flag.given) {
-      return std::unexpected(fmt::format("--{} is missing", flag.name));
+      return std::unexpected(fmt::format("--{} is required", flag.name));
     }
   }
   return {};

@@ -35,8 +35,8 @@ std::string readable_file_in(const SettingLines& lines, std::string_view name) {
   return access(path.c_str(), R_OK) == 0 ? path : "";
 }
 
-// Turns a listen address, which may be a wildcard, into one that can be dialed.
-std::string address_to_dial(const std::string& listen, const std::string& announce) {
+// Turns a listen address, which may be a wildcard, into one to connect to.
+std::string connect_address(const std::string& listen, const std::string& announce) {
   auto address = parse_address(listen);
   if (!address) return listen;
   if (announce.starts_with('[')) return fmt::format("{}:{}", announce, address->port);
@@ -60,7 +60,7 @@ std::string addresses_in(const SettingLines& lines) {
     addresses.insert(id == own_id ? addresses.begin() : addresses.end(), client);
   }
   if (!addresses.empty()) return fmt::format("{}", fmt::join(addresses, ","));
-  return address_to_dial(setting_in(lines, "listen", "127.0.0.1:7001"),
+  return connect_address(setting_in(lines, "listen", "127.0.0.1:7001"),
                          setting_in(lines, "announce"));
 }
 

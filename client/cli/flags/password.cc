@@ -22,7 +22,7 @@ Result<std::string> find_password(const std::string& file,
   std::string password;
   std::getline(stream, password);
   if (password.ends_with('\r')) password.pop_back();
-  if (password.empty()) return std::unexpected("there is no password in its first line");
+  if (password.empty()) return std::unexpected("the first line of the file is empty");
   return password;
 }
 

@@ -8,19 +8,20 @@ namespace raftkv::client {
 
 void SourceFlags::declare(Flags& flags, bool required) {
   const std::string help =
-      "host:port or rediss://host:port of the Redis or Valkey; of a cluster, any node";
+      "the source Redis or Valkey server, as host:port or rediss://host:port; for a Redis Cluster, "
+      "specify any one node";
   if (required) {
     flags.required_text("from", &from_, help);
   } else {
     flags.text("from", &from_, help + " (default: the source of the migration)");
   }
-  flags.text("from_user", &user_, "the ACL user for that Redis");
+  flags.text("from_user", &user_, "the ACL user to authenticate as on the source");
   flags.text("from_password_file", &password_file_,
-             "a file whose first line is the password of that Redis. Without it the environment "
-             "variable RAFTKV_FROM_PASSWORD is used");
+             "read the source's password from the first line of this file. If omitted, the "
+             "environment variable RAFTKV_FROM_PASSWORD is used");
   tls_.declare(flags);
   flags.number("patience_s", &timeout_s_, 1, 3600,
-               "for how many seconds that Redis or the cluster may be silent");
+               "time out if the source or the cluster is unresponsive for this many seconds");
 }
 
 Result<RedisSource::Options> SourceFlags::options(const std::string& default_from) {

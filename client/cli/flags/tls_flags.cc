@@ -18,18 +18,22 @@ TlsFlags::TlsFlags(std::string prefix) : prefix_(std::move(prefix)) {
 
 void TlsFlags::declare(Flags& flags) {
   const auto or_variable = [this](std::string help, std::string_view variable) {
-    return prefix_.empty() ? help.append("; or ").append(variable) : help;
+    return prefix_.empty() ? help.append("; can also be set with ").append(variable) : help;
   };
-  flags.toggle(prefix_ + "tls", &on_, "connect with TLS; each of the next five flags implies it");
-  flags.text(prefix_ + "cacert", &cacert_,
-             or_variable("the authorities to trust, instead of the system's", "RAFTKV_CACERT"));
-  flags.text(prefix_ + "cert", &cert_, or_variable("a client certificate", "RAFTKV_CERT"));
-  // For put, get, del and incr, --key names the key in the dataset.
+  flags.toggle(prefix_ + "tls", &on_, "connect with TLS; implied by any of the next five flags");
+  flags.text(
+      prefix_ + "cacert", &cacert_,
+      or_variable("trust the CA certificates in this file instead of the system's trust store",
+                  "RAFTKV_CACERT"));
+  flags.text(prefix_ + "cert", &cert_, or_variable("the client certificate file", "RAFTKV_CERT"));
+  // For put and get, --key names the key in the dataset.
   key_flag_ = prefix_ + (flags.has(prefix_ + "key") ? "tls_key" : "key");
-  flags.text(key_flag_, &key_, or_variable("its private key", "RAFTKV_KEY"));
-  flags.text(prefix_ + "sni", &sni_,
-             "the name that a server's certificate must have, instead of the host in its address");
-  flags.toggle(prefix_ + "insecure", &insecure_, "accept any server certificate");
+  flags.text(key_flag_, &key_,
+             or_variable("the private key file for the client certificate", "RAFTKV_KEY"));
+  flags.text(
+      prefix_ + "sni", &sni_,
+      "the host name to expect in the server certificate (default: the host you connect to)");
+  flags.toggle(prefix_ + "insecure", &insecure_, "do not verify the server certificate");
 }
 
 Result<Urls> TlsFlags::read_urls(std::string_view addresses) {

@@ -86,7 +86,7 @@ class ProbeThread {
  public:
   ProbeThread(const std::vector<Address>& nodes, int64_t shard, std::chrono::milliseconds interval)
       : thread_([this, nodes, shard, interval](const std::stop_token& ending) {
-          DeploymentProbe probe(nodes, shard, ClusterProbe::Events::kFollow);
+          ClusterProbe probe(nodes, shard, ShardProbe::Events::kFollow);
           while (!ending.stop_requested()) {
             const Deadline next = Clock::now() + interval;
             std::vector<ProbedShard> status = probe.ask(kNodeTimeout);
@@ -155,14 +155,15 @@ std::vector<ScreenLine> WatchView::header_lines(size_t columns) const {
   const NodeStatus* informed = best_informed_node(status);
   if (shards_.size() > 1) {
     const Diagnosis diagnosis = diagnose_shards(shards_);
-    if (diagnosis.is_healthy()) say(fmt::format("All {} shards are well.", shards_.size()), "good");
+    if (diagnosis.is_healthy())
+      say(fmt::format("All {} shards are healthy.", shards_.size()), "good");
     for (const Finding& finding : diagnosis.findings) {
       // A ScreenLine only refers to its severity.
       const std::string_view colour = finding.severity == "error" ? "error" : "warning";
       say(fmt::format("{} {}", finding_text(finding), finding.advice), lines.empty() ? colour : "");
     }
   } else if (informed == nullptr) {
-    say("No node answers.", "error");
+    say("No node is reachable.", "error");
   } else if (const auto mixed = status.mixed()) {
     say(fmt::format("{} {}", mixed->what, mixed->advice), "error");
   } else {
@@ -201,7 +202,7 @@ std::string WatchView::render_plain_text() const {
 int watch_cluster(const Console& console, const std::vector<Address>& nodes, int64_t shard,
                   std::chrono::milliseconds interval) {
   if (console.out_is_terminal) return watch_on_screen(nodes, shard, interval);
-  DeploymentProbe probe(nodes, shard, ClusterProbe::Events::kFollow);
+  ClusterProbe probe(nodes, shard, ShardProbe::Events::kFollow);
   WatchView view;
   for (;;) {
     const Deadline next = Clock::now() + interval;

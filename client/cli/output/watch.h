@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "client/admin/deployment.h"
+#include "client/admin/cluster_probe.h"
 #include "client/admin/event.h"
 #include "client/cli/output/console.h"
 #include "client/cli/output/screen.h"
@@ -42,7 +42,7 @@ class WatchView {
 };
 
 // On a terminal, draws the view until the user ends it, and returns the exit code. Otherwise prints
-// a block of text in each interval and never returns. `shard`: see DeploymentProbe.
+// a block of text in each interval and never returns. `shard`: see ClusterProbe.
 int watch_cluster(const Console& console, const std::vector<Address>& nodes, int64_t shard,
                   std::chrono::milliseconds interval);
 

@@ -28,7 +28,8 @@ Result<> ChangedKeys::listen(RedisSource& server, const std::stop_token& stop) {
     const Result<> sound =
         message ? without_value(*message)
                 : server.connection().wait(Clock::now() + std::chrono::milliseconds(100));
-    if (!sound) return server.error("has ended the notifications: " + sound.error().text);
+    if (!sound)
+      return server.error("stopped sending keyspace notifications: " + sound.error().text);
     if (!message || (*message)->elements.size() != 4) continue;
     const std::string& channel = (*message)->elements[2].text;
     const std::string& key = (*message)->elements[3].text;
@@ -39,7 +40,8 @@ Result<> ChangedKeys::listen(RedisSource& server, const std::stop_token& stop) {
     if (database && keys_[static_cast<uint32_t>(*database)].insert(key).second) {
       bytes_ += key.size() + kBytesPerChangedKey;
     }
-    if (bytes_ > kChangedBytesMax) return server.error("changes keys faster than they are copied");
+    if (bytes_ > kChangedBytesMax)
+      return server.error("is receiving writes faster than they can be copied");
   }
   return {};
 }

@@ -47,7 +47,7 @@ Result<std::string> read_docs(const RedisSource::Options& options, const std::st
   std::string bytes;
   for (const Deadline deadline = Clock::now() + options.timeout; !bytes.ends_with("+PONG\r\n");) {
     if (!connection.wait(deadline) || Clock::now() >= deadline) {
-      return server.error("does not answer COMMAND DOCS");
+      return server.error("did not respond to COMMAND DOCS");
     }
     bytes += connection.take_bytes();
   }

@@ -17,10 +17,11 @@ bool is_redirect(std::string_view error) {
 
 std::string_view advice_for_source(std::string_view command, std::string_view refusal) {
   if (command == "AUTH" || refusal.starts_with("NOAUTH")) {
-    return " (its password comes from --from_password_file or RAFTKV_FROM_PASSWORD)";
+    return " (set the source's password with --from_password_file or RAFTKV_FROM_PASSWORD)";
   }
-  if (refusal.starts_with("NOPERM")) return " (give a --from_user who may run this command)";
-  if (is_redirect(refusal)) return " (move no slots during a migration)";
+  if (refusal.starts_with("NOPERM"))
+    return " (specify a --from_user that is allowed to run this command)";
+  if (is_redirect(refusal)) return " (do not move slots during a migration)";
   return "";
 }
 
@@ -42,7 +43,7 @@ Result<RedisSource> RedisSource::open(Options options) {
   auto connection = Connection::connect_without_login(options.address, options.tls,
                                                       Clock::now() + options.timeout);
   if (!connection) {
-    return std::unexpected(fmt::format("cannot connect to the source {}: {} (check --from{})",
+    return std::unexpected(fmt::format("could not connect to the source {}: {} (check --from{})",
                                        options.address.to_string(), connection.error().text,
                                        options.tls.context ? " and --from_cacert" : ""));
   }
@@ -65,9 +66,12 @@ Result<> RedisSource::read_info() {
   const auto reply = RAFTKV_TRY(call({"INFO"}));
   info_ = InfoText(reply.text);
   if (reply.text.find("# Keyspace") == std::string::npos) {
-    return error("lists no databases in INFO: give the Redis itself, not a sentinel or a proxy");
+    return error(
+        "has no Keyspace section in INFO; specify the Redis server itself, not a Sentinel or a "
+        "proxy");
   }
-  if (info_.text("loading") == "1") return error("is loading its data: wait until it is done");
+  if (info_.text("loading") == "1")
+    return error("is still loading its data; try again when loading has finished");
   const std::string_view version = info_.text("redis_version");
   const size_t dot = version.find('.');
   const std::string_view rest = version.substr(dot + 1);
@@ -90,7 +94,7 @@ Result<> RedisSource::select(uint32_t database) {
 Result<RedisSource::Page> RedisSource::scan(uint32_t database, const std::string& cursor) {
   RAFTKV_TRY(select(database));
   auto found = RAFTKV_TRY(call({"SCAN", cursor, "COUNT", "500"}));
-  if (found.elements.size() != 2) return error("does not answer SCAN as Redis does");
+  if (found.elements.size() != 2) return error("sent an unexpected reply to SCAN");
   Page page{.cursor = found.elements[0].text, .keys = {}};
   for (Reply& name : found.elements[1].elements) page.keys.push_back(std::move(name.text));
   return page;
@@ -205,7 +209,7 @@ Result<RedisSource::Dump> RedisSource::dump_from(std::vector<Reply> replies) con
     if (replies[i].is_error()) return refusal(commands[i], replies[i].text);
   }
   const auto time_ms = source_time_ms(replies[2]);
-  if (!time_ms) return error("does not answer TIME as Redis does");
+  if (!time_ms) return error("sent an unexpected reply to TIME");
   constexpr int64_t kNoTtl = -1;
   constexpr int64_t kNoKey = -2;
   const int64_t expiry = replies[1].integer;
@@ -222,7 +226,7 @@ Result<RedisSource::Position> RedisSource::receive_position() {
   const InfoText replication(reply.text);
   // A replica hides an expired key, which its primary may still make persistent.
   if (replication.text("role") == "slave") {
-    return error("has become a replica: run raftkv-cli migrate with its primary");
+    return error("has become a replica; run 'raftkv-cli migrate' against its primary");
   }
   return Position(replication.text("master_replid"),
                   replication.number("master_repl_offset").value_or(0));
@@ -230,7 +234,7 @@ Result<RedisSource::Position> RedisSource::receive_position() {
 
 Result<Reply> RedisSource::receive() {
   auto reply = connection_.receive(Clock::now() + options_.timeout);
-  if (!reply) return error("does not answer: " + reply.error().text);
+  if (!reply) return error("did not respond: " + reply.error().text);
   return reply;
 }
 
@@ -242,7 +246,7 @@ Result<Reply> RedisSource::reply_to(std::string_view command) {
 
 std::unexpected<Error> RedisSource::refusal(std::string_view command,
                                             std::string_view reply) const {
-  return error(fmt::format("refuses {}: {}{}", command, reply, advice_for_source(command, reply)));
+  return error(fmt::format("rejected {}: {}{}", command, reply, advice_for_source(command, reply)));
 }
 
 Result<Reply> RedisSource::call(const std::vector<std::string>& args) {

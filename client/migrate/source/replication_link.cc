@@ -112,7 +112,7 @@ Result<ReplicationLink::Start> ReplicationLink::request_psync() {
     received_ = offered.offset;
     return Start::kCopy;
   }
-  refusal_ = server_->error("refuses PSYNC: " + line.substr(1)).error().text;
+  refusal_ = server_->error("rejected PSYNC: " + line.substr(1)).error().text;
   if (word == "-NOPERM" || word == "-ERR") return Start::kForbidden;
   return std::unexpected(refusal_);
 }
@@ -125,7 +125,8 @@ Result<> ReplicationLink::receive_rdb() {
   const std::string mark = line.starts_with(kMarked) ? line.substr(kMarked.size()) : "";
   std::optional<uint64_t> left = info_number(line.substr(1));
   if (mark.empty() && !left) {
-    return server_->error("sends no RDB file, but " + storage::printable_key(line));
+    return server_->error("sent an unexpected reply instead of an RDB file: " +
+                          storage::printable_key(line));
   }
   for (;;) {
     const size_t bytes = left ? std::min<uint64_t>(*left, input_.size())
@@ -150,7 +151,7 @@ Result<> ReplicationLink::receive_stream() {
     const bool silent_after_getack =
         std::exchange(asked, input_.ends_with("GETACK\r\n$1\r\n*\r\n")) && bytes == 0;
     if (silent_after_getack && is_shutting_down(options_)) {
-      const auto error = server_->error("shuts down");
+      const auto error = server_->error("is shutting down");
       server_.reset();
       // To reconnect at once would make the source wait for this replica again.
       std::this_thread::sleep_for(kShutdownTime);
@@ -177,7 +178,7 @@ bool ReplicationLink::reconnect() {
 }
 
 Result<> ReplicationLink::receive_some() {
-  if (stop_.stop_requested()) return std::unexpected("the link is closed");
+  if (stop_.stop_requested()) return std::unexpected("the replication link is closed");
   Connection& connection = server_->connection();
   const auto waited = connection.wait(Clock::now() + kLinkTick);
   const std::string bytes = connection.take_bytes();
@@ -185,9 +186,9 @@ Result<> ReplicationLink::receive_some() {
   if (!bytes.empty()) {
     last_received_ = Clock::now();
   } else if (!waited) {
-    return server_->error("has ended the replication link: " + waited.error().text);
+    return server_->error("closed the replication link: " + waited.error().text);
   } else if (Clock::now() - last_received_ > options_.timeout) {
-    return server_->error("is silent on the replication link");
+    return server_->error("stopped responding on the replication link");
   }
   return {};
 }
@@ -201,7 +202,8 @@ Result<std::string> ReplicationLink::receive_line() {
       input_.erase(0, end + 2);
       return line;
     }
-    if (input_.size() > kLinkLineBytesMax) return server_->error("does not speak Redis's protocol");
+    if (input_.size() > kLinkLineBytesMax)
+      return server_->error("does not speak the Redis protocol");
     RAFTKV_TRY(receive_some());
   }
 }

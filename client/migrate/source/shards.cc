@@ -67,7 +67,7 @@ Result<std::vector<ClusterNode>> read_nodes(RedisSource& server) {
   for (const std::string_view line : split_at(reply.text, '\n')) {
     if (line.empty()) continue;
     const auto node = parse_cluster_node(line);
-    if (!node) return server.error("does not answer CLUSTER NODES as Redis does");
+    if (!node) return server.error("sent an unexpected reply to CLUSTER NODES");
     nodes.push_back(*node);
   }
   return nodes;
@@ -82,7 +82,7 @@ Result<std::map<Address, SlotSet>> read_slots(RedisSource& node) {
     if (row.elements.size() < 3 || row.elements[2].elements.size() < 2 ||
         row.elements[0].integer < 0 || row.elements[0].integer > row.elements[1].integer ||
         row.elements[1].integer >= kSlotCount) {
-      return node.error("does not answer CLUSTER SLOTS as Redis does");
+      return node.error("sent an unexpected reply to CLUSTER SLOTS");
     }
     const std::vector<Reply>& primary = row.elements[2].elements;
     const Address address{primary[0].text.empty() ? node.options().address.host : primary[0].text,
@@ -92,9 +92,10 @@ Result<std::map<Address, SlotSet>> read_slots(RedisSource& node) {
     covered += row.elements[1].integer - row.elements[0].integer + 1;
   }
   if (covered == kSlotCount) return slots;
-  return node.error(fmt::format(
-      "knows a primary for only {} of {} slots. Assign the others with redis-cli --cluster fix {}",
-      covered, kSlotCount, node.options().address.to_string()));
+  return node.error(
+      fmt::format("reports that only {} of {} slots are assigned. To assign the remaining slots, "
+                  "run: redis-cli --cluster fix {}",
+                  covered, kSlotCount, node.options().address.to_string()));
 }
 
 // What a primary says about itself.
@@ -110,7 +111,7 @@ std::string address_of_node(RedisSource& server, const std::string& id) {
   for (const ClusterNode& node : read_nodes(server).value_or(std::vector<ClusterNode>())) {
     if (node.id == id && node.address) return node.address->to_string();
   }
-  return "the node " + id;
+  return "node " + id;
 }
 
 Result<Shards> open_slot_owners(const RedisSource::Options& options) {
@@ -158,7 +159,7 @@ Result<Shards> open_primaries(const RedisSource::Options& options) {
   auto shards = RAFTKV_TRY(open_slot_owners(options));
   for (const Shard& shard : shards) {
     if (shard.server.info().text("role") == "slave")
-      return shard.server.error("is a replica: give its primary");
+      return shard.server.error("is a replica; specify its primary instead");
   }
   RAFTKV_TRY(check_slots_stable(shards));
   return shards;
@@ -170,11 +171,10 @@ Result<> check_slots_stable(Shards& shards) {
     const auto self = RAFTKV_TRY(read_own_node(shard.server));
     const std::string address = shard.server.options().address.to_string();
     if (self.slots != shard.slots) {
-      return shard.server.error(
-          fmt::format("owns other slots than were listed for it. Try again in a few seconds. If "
-                      "its nodes still "
-                      "disagree, repair that with redis-cli --cluster fix {}",
-                      address));
+      return shard.server.error(fmt::format(
+          "disagrees with the CLUSTER SLOTS output about which slots it owns. Try again in a few "
+          "seconds. If the source's nodes still disagree, run: redis-cli --cluster fix {}",
+          address));
     }
     if (self.epoch != shard.epoch)
       return shard.server.error("has a new config epoch, so slots may have moved. Try again");
@@ -183,9 +183,9 @@ Result<> check_slots_stable(Shards& shards) {
       // A MIGRATE that has timed out leaves its keys on both nodes. Then the fix alone fails
       // halfway, which hides the moved keys, and --cluster-replace may overwrite newer values.
       return shard.server.error(fmt::format(
-          "is moving slot {} to {}. Wait until the resharding has finished. If it was "
-          "interrupted, move the slot's remaining keys with MIGRATE ... REPLACE, because the other "
-          "node may have old copies of them. Then run redis-cli --cluster fix {}",
+          "is moving slot {} to {}. Wait for the resharding to finish. If it was interrupted, move "
+          "the slot's remaining keys with MIGRATE ... REPLACE, because the other node may hold "
+          "stale copies. Then run: redis-cli --cluster fix {}",
           slot, address_of_node(shard.server, target), address));
     }
   }

@@ -18,15 +18,15 @@ Result<MoverAction> ImportAbort::next(const MoverObservation& seen) {
       return enter(kFindSource, {.kind = MoverAction::Kind::kFind, .shard = source_});
     case kFindSource:
       RAFTKV_TRY(seen.result);
-      // A higher epoch may be that of a later migration, which must go on.
+      // A higher epoch may be that of a later move, which must go on.
       if (!seen.report(source_).has_epoch(slots_, epoch_)) return teach_target(seen);
-      return enter(kRaiseEpoch, call_shard(source_, {"MIGRATE", slots_.text()}));
+      return enter(kRaiseEpoch, call_shard(source_, {"FENCE", slots_.text()}));
     case kRaiseEpoch:
-      raised_ = without_value(seen.reply_to(source_, "MIGRATE"));
+      raised_ = without_value(seen.reply_to(source_, "FENCE"));
       return enter(kReadEpoch, read_shard(source_));
     case kReadEpoch:
       RAFTKV_TRY(seen.result);
-      // MIGRATE also fails if the handoff has overtaken it.
+      // FENCE also fails if the handoff has overtaken it.
       if (seen.report(source_).has_epoch(slots_, epoch_)) RAFTKV_TRY(raised_);
       return teach_target(seen);
     case kTeachTarget:
@@ -36,9 +36,9 @@ Result<MoverAction> ImportAbort::next(const MoverObservation& seen) {
     case kAwaitEnd: {
       RAFTKV_TRY(seen.result);
       if (target.import_epoch != epoch_ || target.importing != slots_) return MoverAction();
-      const ShardWait wait{
-          timeout_,
-          "has not heard of a handoff; check that the shards reach each other's peer ports"};
+      const ShardWait wait{timeout_,
+                           "has not been notified of a slot handoff; check that the shards can "
+                           "reach each other's peer ports"};
       const MoverAction poll = RAFTKV_TRY(poll_shard(seen, target_, waiting_since_, wait));
       return enter(kAwaitEnd, poll);
     }

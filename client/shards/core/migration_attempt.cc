@@ -29,8 +29,8 @@ Result<> check_clocks_agree(const ShardReport& source, const ShardReport& target
   const int64_t apart = std::max(ahead, certain_lead_ms(source, target));
   if (apart <= kClockDifferenceMsMax) return {};
   return target.error(fmt::format(
-      "has a clock that is {} ms {} that of shard {}, so TTLs would change. At most {} ms are "
-      "allowed: synchronize the machines' clocks, and see raftkv-cli doctor",
+      "has too much clock skew: it is {} ms {} shard {}, and the limit is {} ms. Moving slots "
+      "would change their keys' TTLs. Synchronize the clocks, then run 'raftkv-cli doctor'",
       apart, ahead > 0 ? "ahead of" : "behind", source.number, kClockDifferenceMsMax));
 }
 
@@ -57,9 +57,9 @@ Result<MoverAction> MigrationAttempt::begin_import(State state, const MoverObser
   using enum State;
   switch (state) {
     case kNew:
-      return enter(kRaiseEpoch, call_shard(move_.from, {"MIGRATE", move_.slots.text()}));
+      return enter(kRaiseEpoch, call_shard(move_.from, {"FENCE", move_.slots.text()}));
     case kRaiseEpoch:
-      epoch_ = RAFTKV_TRY(seen.reply_to(move_.from, "MIGRATE"));
+      epoch_ = RAFTKV_TRY(seen.reply_to(move_.from, "FENCE"));
       return enter(kReadEpoch, read_shard(move_.from));
     case kReadEpoch:
       RAFTKV_TRY(seen.result);
@@ -68,13 +68,13 @@ Result<MoverAction> MigrationAttempt::begin_import(State state, const MoverObser
     case kTeachTarget:
       RAFTKV_TRY(seen.reply_to(move_.to, "LEARN"));
       waiting_since_ = seen.now;
-      return enter(kAwaitTrim, read_shard(move_.to));
-    case kAwaitTrim:
-      return await_trim(seen);
+      return enter(kAwaitCleanup, read_shard(move_.to));
+    case kAwaitCleanup:
+      return await_cleanup(seen);
     case kBeginImport:
       if (seen.result) return enter(kFindLeader, read_shard(move_.from));
       hopeless_ = seen.result.error().code == ErrorCode::kErrorReply;
-      return seen.report(move_.to).error("does not begin the import: " + seen.result.error().text);
+      return seen.report(move_.to).error("could not start the import: " + seen.result.error().text);
     case kFindLeader:
       RAFTKV_TRY(seen.result);
       return enter(kCopySnapshot,
@@ -85,13 +85,13 @@ Result<MoverAction> MigrationAttempt::begin_import(State state, const MoverObser
 }
 
 // The new epoch has ended an earlier import of these slots, whose keys must go first.
-Result<MoverAction> MigrationAttempt::await_trim(const MoverObservation& seen) {
+Result<MoverAction> MigrationAttempt::await_cleanup(const MoverObservation& seen) {
   RAFTKV_TRY(seen.result);
   const ShardRecord& target = seen.record(move_.to);
-  if (target.trimming) {
-    MoverAction poll = RAFTKV_TRY(poll_shard(seen, move_.to, waiting_since_, kTrimWait));
-    poll.progress = move_text(move_) + "  waits until foreign keys are deleted";
-    return enter(State::kAwaitTrim, std::move(poll));
+  if (target.cleaning) {
+    MoverAction poll = RAFTKV_TRY(poll_shard(seen, move_.to, waiting_since_, kCleanupWait));
+    poll.progress = move_text(move_) + "  waiting for key cleanup";
+    return enter(State::kAwaitCleanup, std::move(poll));
   }
   grant_ = target.self().grant;
   return enter(State::kBeginImport, call_shard(move_.to, {"IMPORT", token_, move_.slots.text(),
@@ -154,7 +154,7 @@ Result<MoverAction> MigrationAttempt::hand_off(State state, const MoverObservati
                               seen.link.replication_id, std::to_string(seen.link.offset)}));
   }
   if (!seen.result && seen.result.error().code != ErrorCode::kErrorReply)
-    return seen.report(move_.from).error("does not answer: " + seen.result.error().text);
+    return seen.report(move_.from).error("did not respond: " + seen.result.error().text);
   if (!seen.result && seen.result.error().text.starts_with("TRYAGAIN ")) {  // too short a pause
     if (pauses_ == kHandoffPausesMax) return give_up(seen);
     return enter(State::kCatchUp, {.kind = MoverAction::Kind::kCatchUp});
@@ -177,8 +177,8 @@ MoverAction MigrationAttempt::call_leader(std::vector<std::string> args) const {
 std::unexpected<Error> MigrationAttempt::give_up(const MoverObservation& seen) {
   hopeless_ = true;
   return seen.report(move_.to).error(fmt::format(
-      "does not catch up with the writes to these slots, and is {} behind. Move fewer slots at a "
-      "time, or when there are fewer writes; raftkv-cli doctor shows a slow disk",
+      "is {} behind and cannot keep up with the writes to these slots. Move fewer slots at a time, "
+      "or retry when the write load is lower. Run 'raftkv-cli doctor' to check for a slow disk",
       memory_text(static_cast<int64_t>(seen.link.behind_bytes))));
 }
 

@@ -19,7 +19,7 @@ struct MoveOutcome {
   std::chrono::milliseconds longest_pause{0};
 };
 
-// Fails if the cluster times of the two differ so much that a key would expire early.
+// Fails if the clocks of the two shards differ so much that a key would expire early.
 Result<> check_clocks_agree(const ShardReport& source, const ShardReport& target);
 
 class MigrationAttempt {
@@ -46,7 +46,7 @@ class MigrationAttempt {
     kRaiseEpoch,
     kReadEpoch,
     kTeachTarget,
-    kAwaitTrim,
+    kAwaitCleanup,
     kBeginImport,
     kFindLeader,
     // The link is open in these.
@@ -62,7 +62,7 @@ class MigrationAttempt {
   };
 
   Result<MoverAction> begin_import(State state, const MoverObservation& seen);
-  Result<MoverAction> await_trim(const MoverObservation& seen);
+  Result<MoverAction> await_cleanup(const MoverObservation& seen);
   Result<MoverAction> copy(State state, const MoverObservation& seen);
   Result<MoverAction> end_round(const MoverObservation& seen);
   Result<MoverAction> hand_off(State state, const MoverObservation& seen);
@@ -79,7 +79,7 @@ class MigrationAttempt {
   ShardGrant grant_{};  // of the group that has the import
   bool hopeless_ = false;
   Result<MoverAction> end_;                     // is returned once the link is closed
-  std::chrono::milliseconds waiting_since_{0};  // for the trim, and later for a short round
+  std::chrono::milliseconds waiting_since_{0};  // for the cleanup, and later for a short round
   uint64_t least_behind_bytes_ = UINT64_MAX;
   std::chrono::milliseconds gained_at_{0};  // when that last fell
   int pauses_ = 0;

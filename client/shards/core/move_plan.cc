@@ -47,7 +47,8 @@ MovePlan plan_to_reach(const Topology& topology, SlotCounts goals) {
 }  // namespace
 
 std::string move_text(const SlotMove& move) {
-  return fmt::format("shard {} -> {}  slots {}", move.from, move.to, slots_text(move.slots));
+  return fmt::format("shard {} -> {}  {} {}", move.from, move.to,
+                     move.slots.size() == 1 ? "slot" : "slots", slots_text(move.slots));
 }
 
 MovePlan plan_move(const Topology& topology, const SlotSet& slots, uint32_t to) {

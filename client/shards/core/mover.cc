@@ -44,9 +44,10 @@ Result<MoverAction> Mover::next(const MoverObservation& seen) {
   RAFTKV_CHECK(handed_off || !action, "a move succeeds only after a handoff");
   outcome_.took = seen.now - began_at_;
   if (action) return action;
-  return std::unexpected(fmt::format(
-      "{}: {}{}", move_text(move_),
-      handed_off ? "they are handed off, and will be served, but " : "", action.error().text));
+  return std::unexpected(
+      fmt::format("{}: {}{}", move_text(move_),
+                  handed_off ? "the slots were handed off and the move will complete, but " : "",
+                  action.error().text));
 }
 
 Result<MoverAction> Mover::advance(const MoverObservation& seen) {
@@ -151,15 +152,17 @@ Result<MoverAction> Mover::run_attempt(const MoverObservation& seen) {
 
 // Only the source's map tells whether a handoff without a reply has taken effect.
 Result<MoverAction> Mover::review(const MoverObservation& seen) {
-  if (!seen.result) return std::unexpected(failure_.text + "; and " + seen.result.error().text);
+  if (!seen.result)
+    return std::unexpected(failure_.text + "; in addition, " + seen.result.error().text);
   const ShardReport& source = seen.report(move_.from);
   const Topology& topology = source.record.topology;
   if ((move_.slots - topology.slots.slots_of(move_.to)).empty())
     return read_patiently(State::kConfirmSource, seen.now);
   if (!is_listed(seen.record(move_.to), topology))
-    return seen.report(move_.to).error("has been replaced or removed meanwhile");
+    return seen.report(move_.to).error("was replaced or removed during the move");
   if (attempt_->epoch() != 0 && !source.has_epoch(move_.slots, attempt_->epoch()))
-    return std::unexpected("raftkv-cli shards abort, or another mover, has ended the migration");
+    return std::unexpected(
+        "the move was cancelled by 'raftkv-cli shards abort' or by another slot move");
   if (gives_up() || !source.record.importing.empty())
     return read_patiently(State::kReviewTarget, seen.now);
   return begin_again(seen.now, milliseconds(0));
@@ -186,7 +189,7 @@ MoverAction Mover::begin_again(milliseconds now, milliseconds delay) {
   MoverAction action = read_patiently(State::kReadSource, now + delay);
   action.delay = delay;
   action.warning =
-      fmt::format("{}: {}; attempt {} begins", move_text(move_), failure_.text, attempts_ + 1);
+      fmt::format("{}: {}; starting attempt {}", move_text(move_), failure_.text, attempts_ + 1);
   return action;
 }
 
@@ -199,10 +202,10 @@ Result<MoverAction> Mover::confirm(const MoverObservation& seen) {
   if ((move_.slots & seen.record(move_.to).importing).empty()) return MoverAction();
   if (std::exchange(state_, State::kAwaitTarget) == State::kConfirmTarget)
     waiting_since_ = seen.now;
-  return poll_shard(
-      seen, move_.to, waiting_since_,
-      {limits_.patience,
-       "has not heard of that yet; check that the two shards reach each other's peer ports"});
+  return poll_shard(seen, move_.to, waiting_since_,
+                    {limits_.patience,
+                     "has not been notified of the handoff yet; check that the two shards can "
+                     "reach each other's peer ports"});
 }
 
 }  // namespace raftkv::client

@@ -18,8 +18,8 @@ inline constexpr std::chrono::milliseconds kMoverSilence{1500};
 // Only the time since its last heartbeat shows whether the other process lives.
 inline constexpr ShardWait kOtherMoverWait{
     2 * kMoverSilence,
-    "is importing slots from another raftkv-cli shards. Wait until that is done, or stop it; "
-    "raftkv-cli shards abort ends its migration"};
+    "is busy with a slot move started by another 'raftkv-cli shards' process. Wait for that "
+    "process to finish, or stop it. To cancel the move, run 'raftkv-cli shards abort'"};
 
 // True if a mover seems to write to the shard. `own`: the slots of this process's last attempt.
 bool has_other_mover(const ShardReport& shard, const SlotSet& own);

@@ -17,7 +17,7 @@ const ShardReport& MoverObservation::report(uint32_t shard) const {
 Result<int64_t> MoverObservation::reply_to(uint32_t shard, std::string_view subcommand) const {
   if (result) return result;
   return report(shard).error(
-      fmt::format("fails at RAFT.SHARD {}: {}", subcommand, result.error().text));
+      fmt::format("failed to run RAFT.SHARD {}: {}", subcommand, result.error().text));
 }
 
 MoverAction read_shard(uint32_t shard) {

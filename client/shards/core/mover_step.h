@@ -79,8 +79,8 @@ struct ShardWait {
   std::chrono::milliseconds limit;
   std::string_view missing;
 };
-inline constexpr ShardWait kTrimWait{std::chrono::hours(1),
-                                     "is still deleting the keys of foreign slots"};
+inline constexpr ShardWait kCleanupWait{std::chrono::hours(1),
+                                        "is still cleaning up keys in slots that it does not own"};
 
 // Reads the shard again after a moment, or fails if the wait has lasted for its limit.
 Result<MoverAction> poll_shard(const MoverObservation& seen, uint32_t shard,

@@ -26,9 +26,9 @@ Result<ShardReport> parse_shard_report(const Reply& reply, std::chrono::millisec
   auto record = ShardRecord::decode(fields["record"].text);
   const auto self = Topology::decode(fields["self"].text);
   if (!phase || !record || !self || self->shards.size() != 1) {
-    return std::unexpected(Error{
-        ErrorCode::kErrorReply,
-        "the reply to RAFT.SHARD STATE can't be read; use the raftkv-cli of the nodes' release"});
+    return std::unexpected(Error{ErrorCode::kErrorReply,
+                                 "could not parse the reply to RAFT.SHARD STATE; make sure that "
+                                 "raftkv-cli and the nodes are the same version"});
   }
   return ShardReport{.number = self->shards.begin()->first,
                      .phase = *phase,

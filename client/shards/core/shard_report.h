@@ -14,20 +14,20 @@
 
 namespace raftkv::client {
 
-// A shard has no command that waits for its gossip or its trim, so clients poll.
+// A shard has no command that waits for its gossip or its cleanup, so clients poll.
 inline constexpr std::chrono::milliseconds kShardPollInterval{10};
 
 struct ShardReport {
   uint32_t number = 0;
   ShardPhase phase = ShardPhase::kSingle;
-  ShardRecord record{};  // committed; its number is 0 if the cluster has never joined
-  ShardInfo self{};      // its present cluster id and members; grant and revision are 0
+  ShardRecord record{};  // committed; its number is 0 if the group has never joined
+  ShardInfo self{};      // its present shard ID and members; grant and revision are 0
   int64_t import_idle_ms = 0;
   int64_t keys = 0;  // with hidden ones
   int64_t used_memory = 0;
   int64_t maxmemory = 0;         // 0: no limit
   bool refuses_imports = false;  // a member has little disk space
-  int64_t time_ms = 0;           // the cluster's Unix time
+  int64_t time_ms = 0;           // the shard's Unix time
   int64_t cluster_version = 0;
   // Of the node that has answered.
   int64_t cross_slot_calls = 0;

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: raftkv
-description: A Redis server whose data is replicated by Raft
+description: A Redis-compatible server that replicates its data with Raft
 type: application
 kubeVersion: ">=1.25.0-0"
 keywords: [redis, valkey, raft, database]

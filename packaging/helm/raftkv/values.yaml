@@ -1,112 +1,114 @@
-# docs/operating/kubernetes.md leads through these values.
+# See docs/operating/kubernetes.md for a guide to these values.
 
-# Three nodes survive the loss of one, and five the loss of two. Change it with helm upgrade, not with kubectl scale.
+# Nodes per shard. Three nodes tolerate one failure; five tolerate two. Change this with helm upgrade, not kubectl scale.
 replicas: 3
 
-# Each shard has `replicas` nodes, and a share of the keys. With more than one, programs need a cluster client. A job
-# moves keys to new shards. Before you lower it, run raftkv-cli shards remove for the highest ones.
+# Each shard has `replicas` nodes and holds a share of the keys. With more than one shard, applications need a
+# cluster-aware client. A job moves keys to new shards. Before lowering this value, remove the highest-numbered shards
+# with raftkv-cli shards remove.
 shards: 1
 
 image:
   repository: raftkv
-  tag: "" # empty: the chart's appVersion
+  tag: "" # defaults to the chart's appVersion
   pullPolicy: IfNotPresent
-  pullSecrets: [] # names
+  pullSecrets: [] # Secret names
 
-# Whether empty nodes may found a new cluster. `auto`: for 15 minutes after helm install. `true`: after this upgrade, too.
-# Tools that render the chart by themselves, such as Argo CD, need `false` or the end of that time: "2027-01-31T12:00:00Z".
+# Whether empty nodes may bootstrap a new cluster. `auto`: for 15 minutes after helm install. `true`: also after an upgrade.
+# Tools that render the chart themselves, such as Argo CD, require `false` or a deadline such as "2027-01-31T12:00:00Z".
 bootstrap: auto
 
-# The backup that a new cluster begins with. These values count only while `bootstrap` allows a founding.
+# The backup to restore into a new cluster. These values apply only while `bootstrap` allows creating a cluster.
 restore:
-  from: "" # a location as in backup.to, one cluster's folder in it, or a file *.rdb; with `claim`, a path on that volume
-  claim: "" # a volume with the archive, such as raftkv-backup
-  existingSecret: "" # empty: backup.existingSecret
-  until: "" # a time such as "2027-01-31 12:00:00Z"; empty: the newest state
-  beforeIndex: 0 # instead of a time
+  from: "" # a location as in backup.to, one cluster's directory there, or an .rdb file; with `claim`, a path on that volume
+  claim: "" # the volume claim that holds the archive, such as raftkv-backup
+  existingSecret: "" # defaults to backup.existingSecret
+  until: "" # a time such as "2027-01-31 12:00:00Z"; defaults to the latest state
+  beforeIndex: 0 # a log index, as an alternative to `until`
 
 recovery:
-  # The id of a cluster that must never run again. Its nodes set their data aside when its successor is there.
-  # Each shard is a cluster, so both values may have several words.
+  # The shard ID of an old cluster that must never run again. Its nodes move their data aside once a replacement is available.
+  # With several shards, both values accept a space-separated list with one entry per affected shard.
   oldCluster: ""
-  # After a lost quorum: the pod whose data of that cluster become the successor, such as raftkv-2.
+  # After losing quorum: the surviving pod whose data is used to create the new cluster, such as raftkv-2.
   survivor: ""
 
-# Any setting of docs/reference/settings.md, such as `read_mode: lease`. A change restarts the nodes one by one.
-# The chart itself sets the names, addresses, secrets and files for TLS.
+# Any setting from docs/reference/settings.md, such as `read_mode: lease`. Changes trigger a rolling restart.
+# The chart manages the settings for names, addresses, secrets and TLS files.
 settings: {}
 
-# The leader_priority of each pod, by its number in its shard: [100, 100, 10].
+# The leader_priority of each pod, indexed by the pod's ordinal within its shard, such as [100, 100, 10].
 leaderPriorities: []
 
 auth:
-  # A Secret with the keys `password`, `cluster-secret`, and if they are used `monitoring-password` and `backup-password`.
-  # Empty: the chart generates one, which stays through upgrades and helm uninstall.
+  # A Secret with the keys `password` and `cluster-secret`, plus `monitoring-password` and `backup-password` if needed.
+  # If empty, the chart generates a Secret, which is kept across upgrades and helm uninstall.
   existingSecret: ""
-  # The user that has `password` and all permissions. The chart creates it, and its own jobs log in as this user.
+  # The user that logs in with `password` and has all permissions. The chart creates this user, and its jobs log in as it.
   user: default
 
 tls:
-  # For clients and HTTP. Connections between the nodes are always encrypted.
+  # Applies to clients and HTTP. Connections between the nodes are always encrypted.
   mode: "off" # "off" (YAML needs the quotes), allow or require
-  # A Secret with the keys tls.crt, tls.key and ca.crt, as cert-manager writes it. Empty: the chart generates one.
+  # A Secret with the keys tls.crt, tls.key and ca.crt, as created by cert-manager. If empty, the chart generates one.
   existingSecret: ""
   clientCertificates: "no" # "no", optional or "yes"
-  # With "yes" and existingSecret: a Secret with the tls.crt and tls.key that the chart's jobs and Prometheus show.
+  # Required if clientCertificates is "yes" and existingSecret is set: a Secret with the client certificate (tls.crt and
+  # tls.key) that the chart's jobs and Prometheus present.
   existingClientSecret: ""
 
 networkPolicy:
-  # Only the nodes reach the peer port. The other ports are open to the chart's pods and to these peers, written as in
-  # the `from` of a NetworkPolicy. An empty list: to everybody.
+  # Only the nodes can connect to the peer port. The other ports are open to the chart's pods and to the sources listed
+  # below, in the format of a NetworkPolicy's `from` field. An empty list allows all sources.
   enabled: true
   clients: []
   monitoring: [] # for the HTTP port
 
 persistence:
-  size: 10Gi # at least four times the data
-  storageClass: "" # empty: the default class
+  size: 10Gi # at least four times the size of the dataset
+  storageClass: "" # if empty, the default storage class is used
 
 resources:
   requests: {cpu: 500m, memory: 2Gi}
-  # The nodes derive maxmemory from this limit. A limit on cpu would delay heartbeats.
+  # The nodes derive maxmemory from this limit. Do not set a CPU limit: it would delay heartbeats.
   limits: {memory: 2Gi}
 
-# `required`: at most one pod of a shard on a machine. `preferred` is for a trial on fewer machines.
+# `required`: each machine runs at most one pod of a shard. Use `preferred` for testing on fewer machines.
 spreadOverMachines: required
-# Whether pods are spread evenly over the zones, if the machines have the label topology.kubernetes.io/zone.
+# Whether to spread pods evenly across zones. Applies to machines with the topology.kubernetes.io/zone label.
 spreadOverZones: preferred
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
 podAnnotations: {}
-# How long a pod that is to stop waits for other pods, if the cluster would have no quorum without it.
+# How long a terminating pod waits for other pods to become ready, if stopping it would break the quorum.
 quorumWaitSeconds: 600
 
 clusterDomain: cluster.local
 
 services:
-  # For clients that know one address. This one also works from outside of Kubernetes.
+  # For clients that connect to a single address. This Service also works from outside Kubernetes.
   standalone: {enabled: true, type: ClusterIP, annotations: {}}
-  # For cluster-aware and Sentinel clients, which are sent on to the names of pods.
+  # For cluster-aware and Sentinel clients, which are redirected to pod DNS names.
   cluster: {enabled: true, type: ClusterIP, annotations: {}}
   sentinel: {enabled: true, type: ClusterIP, annotations: {}}
 
 backup:
-  # A pod that copies each write to an archive.
+  # Runs a pod that continuously copies every write to an archive.
   enabled: false
-  to: "" # s3://bucket/path, or a remote:path of rclone; empty: a volume of its own
+  to: "" # s3://bucket/path, or an rclone remote:path; if empty, a dedicated volume is used
   existingSecret: "" # its keys become environment variables, such as AWS_ACCESS_KEY_ID or RCLONE_CONFIG_*
   keep: 7d
-  verifySchedule: "17 3 * * *" # when a job with the resources of a node restores the archive as a test; empty: never
-  # Of that volume.
+  verifySchedule: "17 3 * * *" # schedule for a test restore, which needs a node's resources; empty disables it
+  # Size and storage class of the dedicated backup volume.
   size: 50Gi
   storageClass: ""
   resources:
     requests: {cpu: 100m, memory: 256Mi}
 
 monitoring:
-  # Objects for the Prometheus operator, and a ConfigMap that Grafana's sidecar finds.
+  # Creates resources for the Prometheus operator, and a dashboard ConfigMap for the Grafana sidecar.
   serviceMonitor: false
   rules: false
   dashboard: false
-  labels: {} # those by which your Prometheus selects them
+  labels: {} # the labels that your Prometheus uses to select these resources

@@ -25,8 +25,9 @@ Result<User> parse_user_line(Args words, uint64_t id) {
 
 std::string validate_user_limits(size_t users, size_t bytes) {
   if (users <= kUsersMax && bytes <= kUsersBytesMax) return {};
-  return fmt::format("a cluster may have {} users, with {} bytes of rules together", kUsersMax,
-                     kUsersBytesMax);
+  return fmt::format(
+      "ACL limit exceeded: a cluster can have at most {} users and {} bytes of rules in total",
+      kUsersMax, kUsersBytesMax);
 }
 
 std::string acl_file_line(const User& user, Args flags) {

@@ -26,10 +26,10 @@ std::string user_change_text(const User* before, const User& after) {
   const bool is_new = before == nullptr || before->id() != after.id();
   const bool other_passwords =
       !is_new && !std::ranges::equal(before->password_hashes(), after.password_hashes());
-  return fmt::format("The user {} is {}{}: {}{} {}", printable(after.name()),
-                     is_new ? "created" : "changed", other_passwords ? ", and its passwords" : "",
-                     after.enabled() ? "on" : "off", after.nopass() ? " nopass" : "",
-                     printable(after.permissions_text(), User::kBytesMax));
+  return fmt::format(
+      "User {} was {}{}: {}{} {}", printable(after.name()), is_new ? "created" : "changed",
+      other_passwords ? " (including its passwords)" : "", after.enabled() ? "on" : "off",
+      after.nopass() ? " nopass" : "", printable(after.permissions_text(), User::kBytesMax));
 }
 
 // Tools send the RAFT.* commands, and operators rarely know them. So events say what they mean.
@@ -43,26 +43,29 @@ struct Paraphrase {
 // The first match counts. Most commands are recorded before their outcome is known: hence "asked".
 constexpr Paraphrase kParaphrases[] = {
     {"raft.snapshot", "read", 6, "read snapshot {2} for a backup"},
-    {"raft.backup", "log", 4, "read the log from index {2} for a backup"},
+    {"raft.backup", "log", 4, "read the log for a backup, starting at index {2}"},
     {"raft.backup", "expect", 4, "asked to monitor the backup at {2}"},
     {"raft.backup", "end", 3, "asked to stop monitoring the backup at {2}"},
     {"raft.import", "begin", 5, "asked to resume the import from {3}"},
-    {"raft.import", "begin", 4, "asked to begin an import from {3}"},
+    {"raft.import", "begin", 4, "asked to start an import from {3}"},
     {"raft.import", "end", 3, "asked to end the import"},
-    {"raft.members", "add", 5, "asked to add node {2} at {3} and {4}"},
-    {"raft.members", "update", 5, "asked to move node {2} to {3} and {4}"},
-    {"raft.members", "promote", 3, "asked to make node {2} a voter"},
+    {"raft.members", "add", 5,
+     "asked to add node {2} with client address {3} and peer address {4}"},
+    {"raft.members", "update", 5,
+     "asked to change the addresses of node {2} to {3} (client) and {4} (peer)"},
+    {"raft.members", "promote", 3, "asked to promote node {2} to a voter"},
     {"raft.members", "remove", 3, "asked to remove node {2}"},
     {"raft.resetclock", "", 1, "asked to reset the cluster's clock"},
     {"raft.setting", "", 3, "asked to set {1} to '{2}'"},
-    {"raft.shard", "join", 2, "asked this cluster to become a shard"},
+    {"raft.shard", "join", 2, "asked this shard to join a cluster"},
     {"raft.shard", "grant", 2, "asked to add, replace or remove a shard"},
     {"raft.shard", "learn", 2, "sent a topology update"},
-    {"raft.shard", "migrate", 3, "asked to begin a new migration epoch for slots {2}"},
+    {"raft.shard", "fence", 3,
+     "asked to cancel any earlier moves of slots {2} by starting a new epoch"},
     {"raft.shard", "import", 5, "asked to import slots {3}"},
-    {"raft.shard", "pause", 3, "asked to pause writes for up to {2} ms to hand off slots"},
+    {"raft.shard", "pause", 3, "asked to pause writes for up to {2} ms for a slot handoff"},
     {"raft.shard", "handoff", 8, "asked to hand off slots {2} to shard {4}"},
-    {"raft.shard", "leave", 2, "asked this shard to leave its deployment"},
+    {"raft.shard", "leave", 2, "asked this shard to leave its cluster"},
     {"raft.transfer", "", 2, "asked to transfer leadership to node {1}"},
     {"raft.transfer", "", 1, "asked to transfer leadership"},
     {"raft.upgrade", "finish", 2, "asked to finish the upgrade"},
@@ -101,10 +104,9 @@ Audit::Record Audit::describe(const ClientState& client, const CommandSpec& spec
 // The log gets every word, or a client could hide the important ones behind others.
 Audit::Record Audit::describe(const ClientState& client, Args words) {
   const std::string who =
-      fmt::format("The user {} at {}", printable(client.login.user), client.address);
-  Record record{fmt::format("{} has sent: {}", who, printable_words(words))};
-  if (const auto action = paraphrase(words))
-    record.summary = fmt::format("{} has {}.", who, *action);
+      fmt::format("User {} at {}", printable(client.login.user), client.address);
+  Record record{fmt::format("{} sent: {}", who, printable_words(words))};
+  if (const auto action = paraphrase(words)) record.summary = fmt::format("{} {}.", who, *action);
   return record;
 }
 
@@ -143,12 +145,12 @@ bool Audit::record_route(const ClientState& client, std::string_view route, Args
 
 void Audit::operator_logged_in(const ClientState& client) const {
   sink_(Severity::kWarning,
-        {fmt::format("The client {} has logged in with the operator's password.", client.address)});
+        {fmt::format("Client {} logged in with the operator password.", client.address)});
 }
 
 void Audit::login_failed(const std::string& address, const User* user, uint64_t now_us,
                          uint64_t count) {
-  last_failure_ = fmt::format("The client {} has failed to log in as {}", address,
+  last_failure_ = fmt::format("Client {} failed to log in as {}", address,
                               user != nullptr ? printable(user->name()) : "an unknown user");
   failures_ += count;
   tick(now_us);
@@ -159,7 +161,7 @@ void Audit::tick(uint64_t now_us) {
   quiet_until_us_ = now_us + kFailureIntervalUs;
   sink_(Severity::kWarning,
         {failures_ == 1 ? last_failure_ + "."
-                        : fmt::format("{}, the last of {} failed logins; see ACL LOG.",
+                        : fmt::format("{} (the latest of {} failed logins); see ACL LOG.",
                                       last_failure_, failures_)});
   failures_ = 0;
 }
@@ -172,7 +174,7 @@ void Audit::users_changed(const UserSet& before, const UserSet& after) const {
   }
   for (const auto& [name, user] : before.all()) {
     if (after.find(name) != nullptr) continue;
-    sink_(Severity::kNote, {fmt::format("The user {} is deleted.", printable(name))});
+    sink_(Severity::kNote, {fmt::format("User {} was deleted.", printable(name))});
   }
 }
 

@@ -119,7 +119,8 @@ std::string denial_details(const Denial& denial, std::string_view user) {
                        denial.object);
   }
   if (denial.reason == Reason::kAllKeys) {
-    return fmt::format("User {} has no permissions to read all keys, as '{}' does", user, command);
+    return fmt::format("User {} has no permissions to read all keys, which '{}' requires", user,
+                       command);
   }
   return fmt::format("User {} has no permissions to access the '{}' {}", user, denial.object,
                      denied_object_kind(denial));

@@ -65,7 +65,8 @@ Result<> Selector::apply(std::string_view rule, UnknownNamePolicy unknown) {
   } else if (rule.starts_with('+') || rule.starts_with('-')) {
     return add_command_rule(rule, unknown);
   } else if (is("resetdbs") || same_word(rule.substr(0, 3), "db=")) {
-    return std::unexpected("A user can't be restricted to some databases here; use key patterns");
+    return std::unexpected(
+        "Restricting a user to specific databases is not supported; use key patterns");
   } else if (!is("alldbs")) {  // Valkey's word for what each user has here
     return std::unexpected(kBadRule);
   }

@@ -36,7 +36,8 @@ std::expected<std::vector<std::string>, RuleError> join_selectors(Args words) {
 
 std::unexpected<RuleError> too_many_rules() {
   return std::unexpected(RuleError{
-      "", fmt::format("The name and the rules of a user may have {} bytes", User::kBytesMax)});
+      "",
+      fmt::format("A user's name and rules must not exceed {} bytes in total", User::kBytesMax)});
 }
 
 }  // namespace
@@ -132,7 +133,7 @@ Result<> User::add_selector(std::string_view rules, UnknownNamePolicy unknown) {
   for (const std::string_view rule : split_words(rules, " ")) {
     // In an ACL file and in ACL LIST, such a word would end the selector.
     if (rule.ends_with(')') && unknown == UnknownNamePolicy::kRefused) {
-      return std::unexpected("A rule in a selector can't end with ')'; in a pattern, write [)]");
+      return std::unexpected("A rule in a selector cannot end with ')'; use [)] in a pattern");
     }
     RAFTKV_TRY(selector.apply(rule, unknown));
   }
@@ -165,11 +166,12 @@ std::string User::encode() const {
 Result<User> User::decode(std::string_view name, std::string_view bytes) {
   const std::vector<std::string_view> lines = split_words(bytes, "\n");
   uint64_t id = 0;
-  if (lines.empty() || !parse_number(lines.front(), id)) return std::unexpected("a user has no id");
+  if (lines.empty() || !parse_number(lines.front(), id)) return std::unexpected("missing user ID");
   User user(std::string(name), id);
   for (const std::string_view rule : std::span(lines).subspan(1)) {
     if (const Result<> applied = user.apply(rule, UnknownNamePolicy::kKept); !applied) {
-      return std::unexpected(fmt::format("a rule of the user {}: {}", name, applied.error().text));
+      return std::unexpected(
+          fmt::format("invalid rule for user {}: {}", name, applied.error().text));
     }
   }
   return user;

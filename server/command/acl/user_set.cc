@@ -1,5 +1,3 @@
-// Removes the next NUL-terminated field from an encoded UserSet, and returns it. The fields are the
-// number of changes, and then the name and the encoded rules of each user.
 #include "server/command/acl/user_set.h"
 
 #include <optional>
@@ -11,6 +9,8 @@
 namespace raftkv::server::acl {
 namespace {
 
+// Removes the next NUL-terminated field from an encoded UserSet, and returns it. The fields are the
+// number of changes, and then the name and the encoded rules of each user.
 std::optional<std::string_view> consume_encoded_field(std::string_view& bytes) {
   const size_t end = bytes.find('\0');
   if (end == std::string_view::npos) return std::nullopt;
@@ -51,12 +51,12 @@ Result<UserSet> UserSet::decode(std::string_view bytes) {
   if (bytes.empty()) return set;
   const auto changes = consume_encoded_field(bytes);
   if (!changes || !parse_number(*changes, set.changes)) {
-    return std::unexpected("they begin in a form that this version does not know");
+    return std::unexpected("unknown data format");
   }
   while (!bytes.empty()) {
     const auto name = consume_encoded_field(bytes);
     const auto rules = consume_encoded_field(bytes);
-    if (!rules) return std::unexpected("they are cut off");
+    if (!rules) return std::unexpected("data is truncated");
     auto user = RAFTKV_TRY(User::decode(*name, *rules));
     set.put(*name, std::make_shared<User>(std::move(user)));
   }

@@ -56,8 +56,8 @@ void save(LocalContext& context) {
   for (const auto& [name, user] : accounts_of(context).users().all()) {
     if (!survives_acl_file(*user)) {
       return context.reply.error(
-          fmt::format("ERR the ACL file is unchanged, because the user '{}' could not be read from "
-                      "it again. Change or delete that user",
+          fmt::format("ERR could not save the ACL file: user '{}' has rules that cannot be "
+                      "represented in an ACL file; modify or delete that user",
                       name));
     }
     text += acl_file_line(*user, user->flags()) + "\n";
@@ -203,8 +203,8 @@ constexpr ArgDoc kLogArguments[] = {
 
 constexpr CommandFlags kAclBaseFlags = kNoScript | kLoading | kStale;
 constexpr CommandFlags kUserChangeFlags = kAclBaseFlags | kAdmin | kStateMachine | kHiddenWrite;
-constexpr char kPerUserComplexity[] = "O(N) where N is the number of users";
-constexpr char kPerRuleComplexity[] = "O(N) where N is the number of the user's rules";
+constexpr char kPerUserComplexity[] = "O(N), where N is the number of users";
+constexpr char kPerRuleComplexity[] = "O(N), where N is the number of rules for the user";
 
 constexpr CommandSpec kSubcommands[] = {
     {.name = "setuser",
@@ -213,12 +213,12 @@ constexpr CommandSpec kSubcommands[] = {
      .keys = {},
      .operation = StateOperation::kChangeUsers,
      .group = "server",
-     .summary = "Creates a user, or changes its rules.",
+     .summary = "Creates a user or modifies its rules.",
      .since = "6.0.0",
      .complexity = kPerRuleComplexity,
      .arguments = kSetuserArguments,
-     .remark = "A write: it holds for all nodes, and stays. See "
-               "[security.md](../operating/security.md#users).",
+     .remark = "The change is replicated to all nodes and survives restarts. "
+               "See [security.md](../operating/security.md#users).",
      .secret = is_secret_of_user_change},
     {.name = "deluser",
      .arity = -3,
@@ -226,11 +226,11 @@ constexpr CommandSpec kSubcommands[] = {
      .keys = {},
      .operation = StateOperation::kChangeUsers,
      .group = "server",
-     .summary = "Deletes users, and closes their connections.",
+     .summary = "Deletes users and closes their connections.",
      .since = "6.0.0",
-     .complexity = "O(1) for each user",
+     .complexity = "O(1) per user",
      .arguments = kDeluserArguments,
-     .remark = "A write: it holds for all nodes, and stays.",
+     .remark = "The change is replicated to all nodes and survives restarts.",
      .secret = is_secret_of_user_change},
     {.name = "load",
      .arity = 2,
@@ -238,10 +238,10 @@ constexpr CommandSpec kSubcommands[] = {
      .keys = {},
      .operation = StateOperation::kChangeUsers,
      .group = "server",
-     .summary = "Replaces all users with those in the `aclfile`.",
+     .summary = "Replaces all users with the users defined in the `aclfile`.",
      .since = "6.0.0",
      .complexity = kPerUserComplexity,
-     .remark = "A write: the leader reads its file, and all nodes get these users.",
+     .remark = "The leader reads its own copy of the file and replicates the users to all nodes.",
      .secret = is_secret_of_user_change},
     {.name = "save",
      .arity = 2,
@@ -249,10 +249,11 @@ constexpr CommandSpec kSubcommands[] = {
      .keys = {},
      .local = save,
      .group = "server",
-     .summary = "Writes the users into the `aclfile` of this node.",
+     .summary = "Saves the users to this node's `aclfile`.",
      .since = "6.0.0",
      .complexity = kPerUserComplexity,
-     .remark = "Not needed to keep them. Refused at `--standalone_listen`.",
+     .remark = "Users are persisted even without this command. "
+               "Not allowed on the standalone port (`--standalone_listen`).",
      .audited = true},
     {.name = "getuser",
      .arity = 3,
@@ -260,19 +261,19 @@ constexpr CommandSpec kSubcommands[] = {
      .keys = {},
      .local = getuser,
      .group = "server",
-     .summary = "Describes a user.",
+     .summary = "Returns a user's flags, password hashes and permissions.",
      .since = "6.0.0",
      .complexity = kPerRuleComplexity,
      .arguments = kGetuserArguments,
-     .remark = "Like `LIST`, `USERS` and `DRYRUN`, it shows committed changes: not those of its "
-               "own transaction."},
+     .remark = "Changes made earlier in the same transaction are not visible, because they are "
+               "not yet committed. The same applies to `ACL LIST`, `ACL USERS` and `ACL DRYRUN`."},
     {.name = "whoami",
      .arity = 2,
      .flags = kAclBaseFlags,
      .keys = {},
      .local = whoami,
      .group = "server",
-     .summary = "Returns the name of the connection's user.",
+     .summary = "Returns the username of the current connection.",
      .since = "6.0.0",
      .complexity = "O(1)"},
     {.name = "users",
@@ -281,7 +282,7 @@ constexpr CommandSpec kSubcommands[] = {
      .keys = {},
      .local = acl_users,
      .group = "server",
-     .summary = "Lists the names of the users.",
+     .summary = "Lists all usernames.",
      .since = "6.0.0",
      .complexity = kPerUserComplexity},
     {.name = "list",
@@ -290,19 +291,19 @@ constexpr CommandSpec kSubcommands[] = {
      .keys = {},
      .local = acl_list,
      .group = "server",
-     .summary = "Lists the rules of the users.",
+     .summary = "Lists all users with their rules.",
      .since = "6.0.0",
      .complexity = kPerUserComplexity,
-     .remark = "The passwords in the files of `requirepass` are not shown."},
+     .remark = "Passwords set with `requirepass` or `requirepass_file` are not shown."},
     {.name = "cat",
      .arity = -2,
      .flags = kAclBaseFlags,
      .keys = {},
      .local = cat,
      .group = "server",
-     .summary = "Lists the categories of commands, or the commands of one.",
+     .summary = "Lists the command categories, or the commands in a category.",
      .since = "6.0.0",
-     .complexity = "O(N) where N is the number of commands",
+     .complexity = "O(N), where N is the number of commands",
      .arguments = kCatArguments},
     {.name = "dryrun",
      .arity = -4,
@@ -310,11 +311,11 @@ constexpr CommandSpec kSubcommands[] = {
      .keys = {},
      .local = dryrun,
      .group = "server",
-     .summary = "Returns whether a user may make a call, without running it.",
+     .summary = "Checks whether a user is allowed to run a command, without running it.",
      .since = "7.0.0",
      .complexity = kPerRuleComplexity,
      .arguments = kDryrunArguments,
-     .remark = "It also judges `BY` and `GET` of `SORT`.",
+     .remark = "Also checks the `BY` and `GET` options of `SORT`.",
      .secret = is_secret_of_quoted_call<3>},
     {.name = "genpass",
      .arity = -2,
@@ -322,7 +323,7 @@ constexpr CommandSpec kSubcommands[] = {
      .keys = {},
      .local = genpass,
      .group = "server",
-     .summary = "Makes a random password.",
+     .summary = "Generates a random password.",
      .since = "6.0.0",
      .complexity = "O(1)",
      .arguments = kGenpassArguments},
@@ -332,9 +333,9 @@ constexpr CommandSpec kSubcommands[] = {
      .keys = {},
      .local = acl_log,
      .group = "server",
-     .summary = "Lists the latest logins and commands that this node has denied, or forgets them.",
+     .summary = "Shows or clears this node's log of failed logins and denied commands.",
      .since = "6.0.0",
-     .complexity = "O(N) where N is the number of entries shown",
+     .complexity = "O(N), where N is the number of entries shown",
      .arguments = kLogArguments},
     {.name = "help",
      .arity = 2,

@@ -22,7 +22,7 @@ const CommandTable& table() {
 // The most names in one COMMAND INFO or DOCS. Without a limit, a request of some megabytes could
 // repeat a name so often that the reply takes gigabytes.
 constexpr size_t kNamesMax = 10'000;
-constexpr char kTooManyNames[] = "ERR COMMAND describes 10000 commands at most in one call";
+constexpr char kTooManyNames[] = "ERR too many command names; specify at most 10000 per call";
 
 void reply_all_infos(LocalContext& context) {
   context.reply.array(table().all().size());
@@ -216,20 +216,25 @@ constexpr char kUnorderedOutputTip[] = "nondeterministic_output_order";
 
 constexpr CommandSpec kCommandSubcommands[] = {
     subcommand("count", 2, command_count, "Returns the number of commands.", "2.8.13", "O(1)"),
-    subcommand("docs", -2, command_docs, "Returns the documentation of some or all commands.",
-               "7.0.0", "O(N) with N commands", kNamesArgument, kUnorderedOutputTip),
-    with_quoted_call_secrets(subcommand("getkeys", -3, command_getkeys,
-                                        "Returns the keys among the arguments of a call.", "2.8.13",
-                                        "O(N) with N arguments", kCallArguments)),
+    subcommand("docs", -2, command_docs,
+               "Returns the documentation for the specified commands, or for all commands.",
+               "7.0.0", "O(N), where N is the number of commands", kNamesArgument,
+               kUnorderedOutputTip),
+    with_quoted_call_secrets(subcommand(
+        "getkeys", -3, command_getkeys, "Extracts the key names from a command and its arguments.",
+        "2.8.13", "O(N), where N is the number of arguments", kCallArguments)),
     with_quoted_call_secrets(
         subcommand("getkeysandflags", -3, command_getkeysandflags,
-                   "Returns the keys among the arguments of a call, and what it does with them.",
-                   "7.0.0", "O(N) with N arguments", kCallArguments)),
+                   "Extracts the key names and their access flags from a command "
+                   "and its arguments.",
+                   "7.0.0", "O(N), where N is the number of arguments", kCallArguments)),
     subcommand("help", 2, reply_help, "Lists the subcommands.", "5.0.0", "O(1)"),
-    subcommand("info", -2, command_info, "Returns the facts of some or all commands.", "2.8.13",
-               "O(N) with N commands", kNamesArgument, kUnorderedOutputTip),
-    subcommand("list", -2, command_list, "Returns the names of some or all commands.", "7.0.0",
-               "O(N) with N commands", kCommandListArguments, kUnorderedOutputTip),
+    subcommand("info", -2, command_info,
+               "Returns details of the specified commands, or of all commands.", "2.8.13",
+               "O(N), where N is the number of commands", kNamesArgument, kUnorderedOutputTip),
+    subcommand("list", -2, command_list, "Lists command names, optionally filtered.", "7.0.0",
+               "O(N), where N is the number of commands", kCommandListArguments,
+               kUnorderedOutputTip),
 };
 
 }  // namespace
@@ -242,9 +247,9 @@ std::span<const CommandSpec> command_commands() {
        .keys = {},
        .local = command_info,
        .group = "server",
-       .summary = "Returns the facts of all commands.",
+       .summary = "Returns details of all commands.",
        .since = "2.8.13",
-       .complexity = "O(N) with N commands",
+       .complexity = "O(N), where N is the number of commands",
        .subcommands = kCommandSubcommands,
        .tips = kUnorderedOutputTip},
   };

@@ -55,10 +55,11 @@ void failover(LocalContext& context) {
   if (in.failed()) return context.reply.error(in.error());
   Host& host = context.host;
   if (call.abort) {
-    return context.reply.error(host.cluster.transferring_leadership()
-                                   ? "ERR leadership is being handed over. That can't be stopped, "
-                                     "and takes no longer than an election timeout"
-                                   : "ERR No failover in progress.");
+    return context.reply.error(
+        host.cluster.transferring_leadership()
+            ? "ERR a leadership transfer is in progress and cannot be aborted; "
+              "it will complete or fail within one election timeout"
+            : "ERR No failover in progress.");
   }
   if (host.cluster.transferring_leadership())
     return context.reply.error("ERR FAILOVER already in progress.");
@@ -67,7 +68,8 @@ void failover(LocalContext& context) {
   }
   if (call.force) {
     return context.reply.error(
-        "ERR FAILOVER can't be forced: a node that lacks acknowledged writes can't lead");
+        "ERR FAILOVER cannot be forced: a node that is missing acknowledged writes cannot become "
+        "the leader");
   }
   const uint64_t target =
       call.host.empty() ? 0 : member_id_at_address(host.cluster, call.host, call.port);
@@ -130,14 +132,14 @@ std::span<const CommandSpec> compatibility_commands() {
        .keys = {},
        .local = failover,
        .group = "server",
-       .summary = "Hands over leadership to another node.",
+       .summary = "Transfers leadership to another node.",
        .since = "6.2.0",
        .complexity = "O(1)",
        .arguments = kFailoverArguments,
-       .remark =
-           "`OK` when it has begun; `RAFT.TRANSFER` waits for the end. No acknowledged write is "
-           "lost, so it can't be forced. It gives up after an election timeout, whatever "
-           "`TIMEOUT` says.",
+       .remark = "Returns `OK` as soon as the transfer starts; "
+                 "use `RAFT.TRANSFER` to wait for completion. "
+                 "`FORCE` is not supported, because it could lose acknowledged writes. "
+                 "The transfer is abandoned after an election timeout, regardless of `TIMEOUT`.",
        .audited = true},
       {.name = "bgrewriteaof",
        .arity = 1,
@@ -145,21 +147,21 @@ std::span<const CommandSpec> compatibility_commands() {
        .keys = {},
        .local = bgrewriteaof,
        .group = "server",
-       .summary = "Makes the log shorter, by a snapshot.",
+       .summary = "Takes a snapshot so that the log can be compacted.",
        .since = "1.0.0",
        .complexity = "O(1)",
-       .remark = "As BGSAVE."},
+       .remark = "Same as `BGSAVE`."},
       {.name = "lolwut",
        .arity = -1,
        .flags = kReadonly | kFast,
        .keys = {},
        .local = lolwut,
        .group = "server",
-       .summary = "Draws something, and returns the version.",
+       .summary = "Returns ASCII art and the server version.",
        .since = "5.0.0",
        .complexity = "O(1)",
        .arguments = kLolwutArguments,
-       .remark = "One drawing, whatever `VERSION` says."},
+       .remark = "`VERSION` is ignored."},
   };
   return kCommands;
 }

@@ -21,8 +21,10 @@ std::string validate_import_words(Args words) {
            std::ranges::all_of(word, [](char c) { return c > ' ' && c <= '~'; });
   };
   if (std::ranges::all_of(words, fits)) return "";
-  return fmt::format("ERR a token or a source has 1 to {} printable characters, and no space",
-                     kImportWordBytesMax);
+  return fmt::format(
+      "ERR the token and the source must each consist of 1 to {} printable "
+      "characters, with no spaces",
+      kImportWordBytesMax);
 }
 
 std::string validate_import_begin(Args args) {
@@ -32,10 +34,10 @@ std::string validate_import_begin(Args args) {
 
 std::string validate_import_apply(Args args) {
   if (parse_integer(args[kImportSequenceAt]).value_or(0) < 1) {
-    return "ERR the sequence number of a batch must be a number from 1";
+    return "ERR batch sequence number must be a positive integer";
   }
   if (args[kImportProgressAt].size() <= kImportProgressBytesMax) return "";
-  return fmt::format("ERR the progress of an import may have {} bytes", kImportProgressBytesMax);
+  return fmt::format("ERR import progress must not exceed {} bytes", kImportProgressBytesMax);
 }
 
 constexpr ArgDoc kImportBeginArguments[] = {
@@ -57,12 +59,12 @@ constexpr CommandSpec kImportSubcommands[] = {
      .keys = {},
      .operation = StateOperation::kBeginImport,
      .group = "raft",
-     .summary = "Puts an empty cluster into import mode, or takes an import over.",
+     .summary = "Puts an empty cluster into import mode, or takes over an existing import.",
      .since = "7.0.0",
      .complexity = "O(1)",
      .arguments = kImportBeginArguments,
-     .remark = "RaftKV's own. Other writes of keys then get `READONLY`, and no key is deleted for "
-               "its TTL or evicted.",
+     .remark = "In import mode, only the import can modify keys; "
+               "other writes fail with `READONLY`. Expiration and eviction are suspended.",
      .validate = validate_import_begin,
      .audited = true},
     {.name = "apply",
@@ -71,13 +73,14 @@ constexpr CommandSpec kImportSubcommands[] = {
      .keys = {},
      .operation = StateOperation::kApplyImport,
      .group = "raft",
-     .summary = "Executes a batch of an import once, as a whole, and stores its progress.",
+     .summary = "Applies an import batch atomically and exactly once, and records the progress.",
      .since = "7.0.0",
-     .complexity = "That of the commands.",
+     .complexity = "Depends on the commands in the batch.",
      .arguments = kImportApplyArguments,
-     .remark = "RaftKV's own. The commands are in RESP. `NOIMPORT`: the token is not that of the "
-               "import. `OUTOFORDER`: an earlier batch is missing. `REFUSED 0,7 ...`: the commands "
-               "at these indexes fail, so the batch has changed nothing.",
+     .remark = "The `commands` argument is RESP-encoded. Returns `NOIMPORT` if the token does "
+               "not match the current import, and `OUTOFORDER` if an earlier batch is missing. "
+               "If any command fails, the batch has no effect, "
+               "and the error lists the indexes of the failed commands, as in `REFUSED 0,7 ...`.",
      .validate = validate_import_apply},
     {.name = "end",
      .arity = 3,
@@ -89,7 +92,7 @@ constexpr CommandSpec kImportSubcommands[] = {
      .since = "7.0.0",
      .complexity = "O(1)",
      .arguments = kImportEndArguments,
-     .remark = "RaftKV's own. 1, or 0 if the cluster was not in import mode.",
+     .remark = "Returns 1 on success, or 0 if the cluster was not in import mode.",
      .audited = true},
     {.name = "state",
      .arity = 2,
@@ -97,10 +100,10 @@ constexpr CommandSpec kImportSubcommands[] = {
      .keys = {},
      .operation = StateOperation::kShowImport,
      .group = "raft",
-     .summary = "Returns the token, source, progress and idle milliseconds of the import, or null.",
+     .summary = "Returns the token, source, progress and idle time (in milliseconds) of the "
+                "current import, or null if there is no import.",
      .since = "7.0.0",
      .complexity = "O(1)",
-     .remark = "RaftKV's own.",
      .tips = "nondeterministic_output"},
     {.name = "help",
      .arity = 2,
@@ -122,11 +125,11 @@ std::span<const CommandSpec> import_commands() {
        .flags = 0,
        .keys = {},
        .group = "raft",
-       .summary = "A container for the commands of raftkv-cli migrate.",
+       .summary = "A container for internal commands that import data.",
        .since = "7.0.0",
-       .complexity = "Depends on subcommand.",
+       .complexity = "Depends on the subcommand.",
        .subcommands = kImportSubcommands,
-       .remark = "RaftKV's own."}};
+       .internal = true}};
   return kCommands;
 }
 

@@ -42,10 +42,11 @@ std::span<const CommandSpec> save_commands() {
        .group = "server",
        .summary = "Takes a snapshot of the node's dataset in the background.",
        .since = "1.0.0",
-       .complexity = "O(N) where N is the number of keys, in slices between other commands",
+       .complexity = "O(N), where N is the number of keys. Does not block other clients.",
        .arguments = kBgsaveArguments,
-       .remark = "Of the node that is asked, leader or not. `SCHEDULE` changes nothing. If nothing "
-                 "was applied since the newest snapshot, that one counts as saved now."},
+       .remark = "Runs on the node that receives the command, whether or not it is the leader. "
+                 "`SCHEDULE` has no effect. If nothing has changed since the latest snapshot, "
+                 "no new snapshot is written, but the save is reported as successful."},
       {.name = "save",
        .arity = 1,
        .flags = kAdmin | kNoScript | kNoAsyncLoading | kNoMulti,
@@ -54,19 +55,22 @@ std::span<const CommandSpec> save_commands() {
        .group = "server",
        .summary = "Takes a snapshot of the node's dataset and waits until it is on disk.",
        .since = "1.0.0",
-       .complexity = "O(N) where N is the number of keys, in slices between other commands",
-       .remark = "Of the node that is asked, leader or not. Only the connection waits. `OK` once "
-                 "a snapshot of this moment or later is durable; else the cause."},
+       .complexity = "O(N), where N is the number of keys. Does not block other clients.",
+       .remark = "Runs on the node that receives the command, whether or not it is the leader. "
+                 "Blocks only the calling connection. Returns `OK` once the "
+                 "snapshot is safely on disk, or an error if it could not be saved. "
+                 "The snapshot includes all writes that the node applied before the call."},
       {.name = "lastsave",
        .arity = 1,
        .flags = kLoading | kStale | kFast | kAdmin,
        .keys = {},
        .local = lastsave,
        .group = "server",
-       .summary = "Returns when the node's newest snapshot was finished, in Unix seconds.",
+       .summary = "Returns the Unix time, in seconds, at which the latest snapshot completed.",
        .since = "1.0.0",
        .complexity = "O(1)",
-       .remark = "Before the first one since the node's start, the time of the start, as in Redis.",
+       .remark = "Returns the node's start time if no snapshot has been taken since startup, "
+                 "as in Redis.",
        .tips = "nondeterministic_output"},
   };
   return kCommands;

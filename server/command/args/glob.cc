@@ -88,7 +88,7 @@ class ByteSetReader {
 
 Result<Glob> Glob::compile(std::string_view pattern, Case letters) {
   if (pattern.size() > kPatternBytesMax) {
-    return std::unexpected(fmt::format("ERR the pattern has {} bytes; use one of at most {}",
+    return std::unexpected(fmt::format("ERR pattern is too long ({} bytes); the maximum is {}",
                                        pattern.size(), kPatternBytesMax));
   }
   Glob glob(letters);
@@ -106,8 +106,9 @@ Result<Glob> Glob::compile(std::string_view pattern, Case letters) {
           glob.fold(byte == '\\' && !pattern.empty() ? consume_pattern_byte(pattern) : byte));
     } else if (after_star && part.has_sets && part.size > kSearchedSetsMax) {
       return std::unexpected(
-          fmt::format("ERR between two '*', a part of a pattern that has '?' or '[' may match {} "
-                      "bytes at most; use a shorter one",
+          fmt::format("ERR pattern is too complex: "
+                      "if the part between two '*' wildcards contains '?' or '[', "
+                      "it must not match more than {} bytes; shorten that part",
                       kSearchedSetsMax));
     } else if (!after_star || part.size != 0) {
       glob.parts_.push_back({.begin = static_cast<uint32_t>(glob.code_.size())});
@@ -124,7 +125,7 @@ Result<std::vector<Glob>> Glob::compile_all(std::span<const std::string_view> pa
   for (const std::string_view pattern : patterns) bytes += pattern.size();
   if (bytes > kCommandBytesMax) {
     return std::unexpected(
-        fmt::format("ERR the patterns have {} bytes together; send at most {} in one command",
+        fmt::format("ERR patterns are too long ({} bytes in total); the maximum per command is {}",
                     bytes, kCommandBytesMax));
   }
   std::vector<Glob> globs;

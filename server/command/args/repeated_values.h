@@ -12,7 +12,7 @@ namespace raftkv::server {
 class RepeatedValues {
  public:
   static constexpr size_t kBytesMax = size_t{32} << 20;
-  static constexpr char kError[] = "ERR the reply would have more than 32 MB of repeated values";
+  static constexpr char kError[] = "ERR reply would contain more than 32 MB of repeated values";
 
   // Construct it before anything is written to the reply. `names`: those of the values, or none if
   // the values are drawn.

@@ -13,7 +13,7 @@
 namespace raftkv::server::bloom {
 
 inline constexpr char kTooLarge[] =
-    "ERR a Bloom filter may have at most 512 MiB; spread the items over several keys";
+    "ERR a Bloom filter cannot exceed 512 MiB; spread the items across multiple keys";
 
 // The defaults are not settings, because replicas with different settings would build different
 // filters.

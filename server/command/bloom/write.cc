@@ -88,7 +88,8 @@ void add_several(DataContext& context, const Options& options, Args items) {
 const char* error_of(Bloom::Problem problem) {
   switch (problem) {
     case Bloom::Problem::kOldFormat:
-      return "ERR RedisBloom before 2.2 has created this filter; add its items to a new one";
+      return "ERR filters created by RedisBloom versions before 2.2 are not supported; "
+             "add the items to a new filter";
     case Bloom::Problem::kTooLarge:
       return kTooLarge;
     case Bloom::Problem::kDamaged:

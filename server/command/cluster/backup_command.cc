@@ -25,7 +25,7 @@ void backup_log(LocalContext& context) {
                                                        context.host.node.monotonic_us());
   }
   context.reply.array(4);
-  context.reply.bulk(context.host.cluster.cluster_id());
+  context.reply.bulk(context.host.cluster.shard_id());
   context.reply.integer(static_cast<int64_t>(part.first));
   context.reply.integer(static_cast<int64_t>(part.last));
   context.reply.bulk(part.records);
@@ -44,7 +44,8 @@ std::string validate_backup_record(Args args) {
       if (parse_integer(args[i]).value_or(Min - 1) < Min) return kNotAnInteger;
     } else if (args[i].size() > kBackupTextBytesMax ||
                std::ranges::any_of(args[i], [](unsigned char c) { return c < ' '; })) {
-      return "ERR a location or problem must have at most 512 bytes, and no control characters";
+      return "ERR the location and problem arguments must be at most 512 bytes long "
+             "and must not contain control characters";
     }
   }
   return "";
@@ -63,7 +64,8 @@ std::string validate_backup_window(Args window) {
     const int64_t first = number(window[i]);
     const int64_t last = number(window[i + 1]);
     if (first <= std::exchange(previous, last) || last < first)
-      return "ERR the periods must be ascending ranges of log indexes";
+      return "ERR each period must be a range of log indexes, "
+             "and the periods must be in ascending order";
   }
   return "";
 }
@@ -112,13 +114,14 @@ constexpr CommandSpec kBackupSubcommands[] = {
      .keys = {},
      .local = backup_log,
      .group = "raft",
-     .summary = "Returns committed entries of the node's log.",
+     .summary = "Returns committed entries from this node's log.",
      .since = "7.0.0",
-     .complexity = "O(N) where N is the number of bytes",
+     .complexity = "O(N), where N is the number of bytes",
      .arguments = kBackupLogArguments,
-     .remark = "The cluster's id, the first and last index that the node has, and "
-               "[records](archive-format.md#records) from `index` on: at most 1 MiB, or one "
-               "entry. Its user must be allowed to read all keys.",
+     .remark = "Returns the shard ID, the first and last log indexes available on this node, "
+               "and the [records](archive-format.md#records) starting at `index`. "
+               "Each call returns at most 1 MiB, unless a single entry is larger. "
+               "Requires permission to read all keys.",
      .tips = "nondeterministic_output",
      .reads_any_key = [](Args) { return ""; }},
     {.name = "digest",
@@ -127,21 +130,22 @@ constexpr CommandSpec kBackupSubcommands[] = {
      .keys = {},
      .local = backup_digest,
      .group = "raft",
-     .summary = "Lets the leader put a digest of the data into the log.",
+     .summary = "Asks the leader to write a digest of the dataset to the log.",
      .since = "7.0.0",
-     .complexity = "O(1), and O(N) in the background",
-     .remark = "A restore compares its data with that digest."},
+     .complexity = "O(1). Computing the digest is O(N) and runs in the background.",
+     .remark = "The digest is used to verify restored data."},
     {.name = "expect",
      .arity = 4,
      .flags = kBackupRecordFlags,
      .keys = {},
      .operation = StateOperation::kExpectBackup,
      .group = "raft",
-     .summary = "Records how old the backup at a location may get.",
+     .summary = "Sets the maximum allowed age of the backup at the specified location.",
      .since = "7.0.0",
      .complexity = "O(1)",
      .arguments = kBackupExpectArguments,
-     .remark = "An older backup is a warning. 0 allows any age.",
+     .remark = "A warning is reported if the backup exceeds this age. "
+               "A value of 0 means no limit.",
      .validate = validate_backup_record<1>,
      .audited = true},
     {.name = "done",
@@ -150,12 +154,14 @@ constexpr CommandSpec kBackupSubcommands[] = {
      .keys = {},
      .operation = StateOperation::kRecordBackup,
      .group = "raft",
-     .summary = "Records the moments that a backup can restore.",
+     .summary = "Records the points in time that can be restored from a backup.",
      .since = "7.0.0",
      .complexity = "O(1)",
      .arguments = kBackupDoneArguments,
-     .remark = "The time is that of a log entry; 0: none; -1: unchanged. Returns the time since "
-               "which verifications have failed, or 0.",
+     .remark = "`time-us` is the timestamp of the latest restorable log entry. "
+               "Specify 0 if there is no such entry, or -1 to keep the previous value. "
+               "Returns the time at which backup verification started failing, "
+               "or 0 if it is not failing.",
      .validate = validate_backup_done},
     {.name = "verified",
      .arity = 6,
@@ -163,11 +169,12 @@ constexpr CommandSpec kBackupSubcommands[] = {
      .keys = {},
      .operation = StateOperation::kRecordVerification,
      .group = "raft",
-     .summary = "Records the result of a trial restore.",
+     .summary = "Records the result of a test restore.",
      .since = "7.0.0",
      .complexity = "O(1)",
      .arguments = kBackupVerifiedArguments,
-     .remark = "Returns why the backup has failed, or an empty string.",
+     .remark = "Returns an empty string if the backup passed verification, "
+               "or the reason for the failure otherwise.",
      .validate = validate_backup_record<2>},
     {.name = "end",
      .arity = 3,
@@ -175,11 +182,11 @@ constexpr CommandSpec kBackupSubcommands[] = {
      .keys = {},
      .operation = StateOperation::kEndBackup,
      .group = "raft",
-     .summary = "Forgets the backup at a location.",
+     .summary = "Stops monitoring the backup at the specified location.",
      .since = "7.0.0",
      .complexity = "O(1)",
      .arguments = kBackupEndArguments,
-     .remark = "Returns 1, or 0 if the location is unknown.",
+     .remark = "Returns 1 on success, or 0 if the location is unknown.",
      .validate = validate_backup_record<0>,
      .audited = true},
     {.name = "help",
@@ -201,11 +208,11 @@ CommandSpec backup_command() {
           .flags = 0,
           .keys = {},
           .group = "raft",
-          .summary = "A container for the commands of `raftkv-cli backup`.",
+          .summary = "A container for internal backup commands.",
           .since = "7.0.0",
-          .complexity = "Depends on subcommand.",
+          .complexity = "Depends on the subcommand.",
           .subcommands = kBackupSubcommands,
-          .remark = "RaftKV's own."};
+          .internal = true};
 }
 
 }  // namespace raftkv::server

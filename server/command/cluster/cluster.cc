@@ -20,7 +20,7 @@ namespace {
 void cluster_leader(LocalContext& context) {
   const ClusterView view = view_cluster(context.host, context.client);
   if (!view.has_leader) {
-    return context.reply.error("CLUSTERDOWN no leader is known, an election may be running");
+    return context.reply.error("CLUSTERDOWN no leader is known; an election may be in progress");
   }
   const ClusterViewNode& leader = *view.leader();
   context.reply.array(5);
@@ -54,7 +54,7 @@ void cluster_links(LocalContext& context) {
     reply.bulk("direction");
     reply.bulk(link.outbound ? "to" : "from");
     reply.bulk("node");
-    reply.bulk(cluster_node_name(host.cluster.cluster_id(), link.member));
+    reply.bulk(cluster_node_name(host.cluster.shard_id(), link.member));
     number_field(reply, "create-time", host.node.wall_us() / 1000 - link.age_ms);
     reply.bulk("events");
     reply.bulk(link.unsent_bytes == 0 ? "r" : "rw");
@@ -67,7 +67,9 @@ void cluster_slots(LocalContext& context) {
   const std::vector<ClusterView> shards = view_shards(context.host, context.client);
   // Clients try their next address after an error, but some never recover from an empty table.
   if (shards.size() == 1 && shards.front().slots.empty())
-    return context.reply.error("CLUSTERDOWN this shard has not joined; see raftkv-cli shards");
+    return context.reply.error(
+        "CLUSTERDOWN this shard has not joined a cluster; "
+        "use 'raftkv-cli shards' to add it to one");
   reply_slots(shards, context.reply);
 }
 
@@ -81,12 +83,12 @@ void cluster_nodes(LocalContext& context) {
 
 void cluster_myid(LocalContext& context) {
   context.reply.bulk(
-      cluster_node_name(context.host.cluster.cluster_id(), context.host.cluster.self_id()));
+      cluster_node_name(context.host.cluster.shard_id(), context.host.cluster.self_id()));
 }
 
 // The name of a shard is made with the id 0, which no member has.
 void cluster_myshardid(LocalContext& context) {
-  context.reply.bulk(cluster_node_name(context.host.cluster.cluster_id(), 0));
+  context.reply.bulk(cluster_node_name(context.host.cluster.shard_id(), 0));
 }
 
 void cluster_keyslot(LocalContext& context) {
@@ -160,18 +162,19 @@ void asking(LocalContext& context) {
 
 void cluster_forget(LocalContext& context) {
   context.reply.error(
-      "ERR use RAFT.MEMBERS REMOVE id (or raftkv-cli members remove): the members agree on it");
+      "ERR to remove a node, use RAFT.MEMBERS REMOVE <id> or run 'raftkv-cli members remove'");
 }
 
 void cluster_meet(LocalContext& context) {
   context.reply.error(
-      "ERR use RAFT.MEMBERS ADD id client_host:port peer_host:port (or raftkv-cli members add)");
+      "ERR to add a node, use RAFT.MEMBERS ADD <id> <client_host:port> <peer_host:port> "
+      "or run 'raftkv-cli members add'");
 }
 
 void cluster_replicate(LocalContext& context) {
   context.reply.error(
-      "ERR every member replicates the leader: RAFT.MEMBERS ADD adds one, RAFT.MEMBERS PROMOTE "
-      "lets it vote");
+      "ERR all members replicate from the leader; "
+      "use RAFT.MEMBERS ADD to add a member, and RAFT.MEMBERS PROMOTE to make it a voter");
 }
 
 // In Redis the replica that gets this command takes over. Here, the client must ask the leader to
@@ -179,10 +182,10 @@ void cluster_replicate(LocalContext& context) {
 void cluster_failover(LocalContext& context) {
   const ClusterView view = view_cluster(context.host, context.client);
   if (!view.has_leader) {
-    return context.reply.error("CLUSTERDOWN no leader is known, an election may be running");
+    return context.reply.error("CLUSTERDOWN no leader is known; an election may be in progress");
   }
   context.reply.error(fmt::format(
-      "ERR send RAFT.TRANSFER{} to the leader, {} (or raftkv-cli transfer{})",
+      "ERR to fail over, send RAFT.TRANSFER{} to the leader at {} or run 'raftkv-cli transfer{}'",
       view.leader()->self ? " [id]" : fmt::format(" {}", context.host.cluster.self_id()),
       client_address(*view.leader()),
       view.leader()->self ? "" : fmt::format(" --to {}", context.host.cluster.self_id())));
@@ -226,17 +229,20 @@ void cluster_saveconfig(LocalContext& context) {
 
 void cluster_reset(LocalContext& context) {
   context.reply.error(
-      "ERR use RAFT.MEMBERS REMOVE id (or raftkv-cli members remove) to remove a node from its "
-      "cluster. To use the node again, start it with an empty data directory");
+      "ERR to remove a node from its cluster, "
+      "use RAFT.MEMBERS REMOVE <id> or run 'raftkv-cli members remove'. "
+      "To reuse the node, start it with an empty data directory");
 }
 
 void cluster_slot_change(LocalContext& context) {
   context.reply.error(
-      "ERR each slot always has an owner; raftkv-cli shards moves slots together with their keys");
+      "ERR slots cannot be assigned or unassigned directly; "
+      "use 'raftkv-cli shards' to move slots together with their keys");
 }
 
 void cluster_epoch_change(LocalContext& context) {
-  context.reply.error("ERR the epoch is Raft's term, which only elections change");
+  context.reply.error(
+      "ERR the epoch cannot be set: it is the Raft term, which changes only through elections");
 }
 
 constexpr ArgDoc kSlotsArguments[] = {
@@ -263,17 +269,18 @@ constexpr ArgDoc kResetArguments[] = {
 // A command that changes a Redis cluster and always fails here.
 CommandSpec always_failing_spec(const char* name, int arity, LocalHandler why, const char* since,
                                 std::span<const ArgDoc> arguments = {}) {
-  return {.name = name,
-          .arity = arity,
-          .flags = kAdmin | kStale | kNoAsyncLoading,
-          .keys = {},
-          .local = why,
-          .group = "cluster",
-          .summary = "Would change which node serves which slots, or since when.",
-          .since = since,
-          .complexity = "O(1)",
-          .arguments = arguments,
-          .remark = "Always an error that says why."};
+  return {
+      .name = name,
+      .arity = arity,
+      .flags = kAdmin | kStale | kNoAsyncLoading,
+      .keys = {},
+      .local = why,
+      .group = "cluster",
+      .summary = "Not supported. In Redis, changes slot assignments or the configuration epoch.",
+      .since = since,
+      .complexity = "O(1)",
+      .arguments = arguments,
+      .remark = "Always returns an error that explains why the command is not supported."};
 }
 
 constexpr ArgDoc kKeyArguments[] = {{.name = "key", .type = "string"}};
@@ -303,20 +310,21 @@ std::span<const CommandSpec> cluster_subcommands() {
        .keys = {},
        .local = cluster_leader,
        .group = "cluster",
-       .summary = "Returns host, port, name and number of the leader, and its term.",
+       .summary = "Returns the leader's host, port, name, node ID and term.",
        .since = "7.0.0",
-       .complexity = "O(N) where N is the number of members",
-       .remark = "RaftKV's own. `CLUSTERDOWN` if no leader is known."},
+       .complexity = "O(N), where N is the number of members",
+       .remark = "Specific to RaftKV. Returns `CLUSTERDOWN` if there is no known leader."},
       {.name = "info",
        .arity = 2,
        .flags = kAlwaysAvailableFlags,
        .keys = {},
        .local = cluster_info,
        .group = "cluster",
-       .summary = "Describes the state of the cluster.",
+       .summary = "Returns the status of the cluster.",
        .since = "3.0.0",
-       .complexity = "O(N) where N is the number of members",
-       .remark = "`cluster_state` is `ok` while this node knows a leader; epochs are Raft's term.",
+       .complexity = "O(N), where N is the number of members",
+       .remark = "`cluster_state` is `ok` as long as this node knows which node is the leader. "
+                 "Epochs are Raft terms.",
        .tips = "nondeterministic_output"},
       {.name = "slots",
        .arity = 2,
@@ -324,10 +332,11 @@ std::span<const CommandSpec> cluster_subcommands() {
        .keys = {},
        .local = cluster_slots,
        .group = "cluster",
-       .summary = "Returns which nodes serve which slots.",
+       .summary = "Returns the slot ranges and the nodes that serve them.",
        .since = "3.0.0",
-       .complexity = "O(N) where N is the number of members",
-       .remark = "The leader comes first, or this node if it knows none.",
+       .complexity = "O(N), where N is the number of members",
+       .remark = "The leader is listed first. If there is no known leader, "
+                 "this node is listed first.",
        .tips = "nondeterministic_output"},
       {.name = "shards",
        .arity = 2,
@@ -337,8 +346,8 @@ std::span<const CommandSpec> cluster_subcommands() {
        .group = "cluster",
        .summary = "Returns the shards with their slots and nodes.",
        .since = "7.0.0",
-       .complexity = "O(N) where N is the number of members",
-       .remark = "Lists all slots, also while no leader is known.",
+       .complexity = "O(N), where N is the number of members",
+       .remark = "Lists all slots, even when there is no known leader.",
        .tips = "nondeterministic_output"},
       {.name = "nodes",
        .arity = 2,
@@ -346,10 +355,11 @@ std::span<const CommandSpec> cluster_subcommands() {
        .keys = {},
        .local = cluster_nodes,
        .group = "cluster",
-       .summary = "Describes the members, one a line.",
+       .summary = "Lists the nodes of the cluster, one per line.",
        .since = "3.0.0",
-       .complexity = "O(N) where N is the number of members",
-       .remark = "`fail`: its leader does not hear it. `fail?`: its whole shard is silent.",
+       .complexity = "O(N), where N is the number of members",
+       .remark = "A node is flagged `fail` if the leader of its shard cannot reach it, "
+                 "and `fail?` if its entire shard is unresponsive.",
        .tips = "nondeterministic_output"},
       {.name = "links",
        .arity = 2,
@@ -357,9 +367,9 @@ std::span<const CommandSpec> cluster_subcommands() {
        .keys = {},
        .local = cluster_links,
        .group = "cluster",
-       .summary = "Describes the connections between this node and the other members.",
+       .summary = "Lists the connections between this node and the other members.",
        .since = "7.0.0",
-       .complexity = "O(N) where N is the number of members",
+       .complexity = "O(N), where N is the number of members",
        .tips = "nondeterministic_output"},
       {.name = "myid",
        .arity = 2,
@@ -367,7 +377,7 @@ std::span<const CommandSpec> cluster_subcommands() {
        .keys = {},
        .local = cluster_myid,
        .group = "cluster",
-       .summary = "Returns the name of this node.",
+       .summary = "Returns this node's 40-character name, as shown by CLUSTER NODES.",
        .since = "3.0.0",
        .complexity = "O(1)"},
       {.name = "myshardid",
@@ -376,7 +386,8 @@ std::span<const CommandSpec> cluster_subcommands() {
        .keys = {},
        .local = cluster_myshardid,
        .group = "cluster",
-       .summary = "Returns the name of the shard to which this node belongs: the same for all.",
+       .summary = "Returns the name of this node's shard. "
+                  "All members of a shard return the same name.",
        .since = "7.2.0",
        .complexity = "O(1)"},
       {.name = "keyslot",
@@ -385,9 +396,9 @@ std::span<const CommandSpec> cluster_subcommands() {
        .keys = {},
        .local = cluster_keyslot,
        .group = "cluster",
-       .summary = "Returns the slot of a key.",
+       .summary = "Computes the hash slot of a key.",
        .since = "3.0.0",
-       .complexity = "O(N) where N is the number of bytes in the key",
+       .complexity = "O(N), where N is the number of bytes in the key",
        .arguments = kKeyArguments},
       {.name = "countkeysinslot",
        .arity = 3,
@@ -395,22 +406,22 @@ std::span<const CommandSpec> cluster_subcommands() {
        .keys = {},
        .data = cluster::countkeysinslot,
        .group = "cluster",
-       .summary = "Counts the keys of a slot.",
+       .summary = "Counts the keys in a hash slot.",
        .since = "3.0.0",
-       .complexity = "O(N) where N is the number of all keys",
+       .complexity = "O(N), where N is the total number of keys",
        .arguments = kSlotArguments,
-       .remark = "Walks all keys: meant for tests and repairs."},
+       .remark = "Scans the entire keyspace. Intended for testing and repair."},
       {.name = "getkeysinslot",
        .arity = 4,
        .flags = kReadonly | kStale,
        .keys = {},
        .data = cluster::getkeysinslot,
        .group = "cluster",
-       .summary = "Lists keys of a slot.",
+       .summary = "Lists the keys in a hash slot, up to the specified count.",
        .since = "3.0.0",
-       .complexity = "O(N) where N is the number of all keys",
+       .complexity = "O(N), where N is the total number of keys",
        .arguments = kSlotCountArguments,
-       .remark = "Walks all keys: meant for tests and repairs.",
+       .remark = "Scans the entire keyspace. Intended for testing and repair.",
        .tips = "nondeterministic_output"},
       {.name = "meet",
        .arity = -4,
@@ -418,53 +429,54 @@ std::span<const CommandSpec> cluster_subcommands() {
        .keys = {},
        .local = cluster_meet,
        .group = "cluster",
-       .summary = "Would make another node join the cluster.",
+       .summary = "Not supported. In Redis, adds a node to the cluster.",
        .since = "3.0.0",
        .complexity = "O(1)",
        .arguments = kMeetArguments,
-       .remark = "Always an error that names `RAFT.MEMBERS ADD`."},
+       .remark = "Always returns an error. Use `RAFT.MEMBERS ADD` instead."},
       {.name = "forget",
        .arity = 3,
        .flags = kAdmin | kStale,
        .keys = {},
        .local = cluster_forget,
        .group = "cluster",
-       .summary = "Would remove a node from the cluster.",
+       .summary = "Not supported. In Redis, removes a node from the cluster.",
        .since = "3.0.0",
        .complexity = "O(1)",
        .arguments = kNodeArguments,
-       .remark = "Always an error that names `RAFT.MEMBERS REMOVE`."},
+       .remark = "Always returns an error. Use `RAFT.MEMBERS REMOVE` instead."},
       {.name = "replicate",
        .arity = 3,
        .flags = kAdmin | kStale,
        .keys = {},
        .local = cluster_replicate,
        .group = "cluster",
-       .summary = "Would make the node a replica of another one.",
+       .summary = "Not supported. In Redis, makes the node a replica of another node.",
        .since = "3.0.0",
        .complexity = "O(1)",
        .arguments = kNodeArguments,
-       .remark = "Always an error: every member replicates the leader."},
+       .remark = "Always returns an error, because all members replicate from the leader."},
       {.name = "failover",
        .arity = -2,
        .flags = kAdmin | kStale,
        .keys = {},
        .local = cluster_failover,
        .group = "cluster",
-       .summary = "Would make the node take over from its master.",
+       .summary = "Not supported. In Redis, promotes a replica to master.",
        .since = "3.0.0",
        .complexity = "O(1)",
        .arguments = kClusterFailoverArguments,
-       .remark = "Always an error that names `RAFT.TRANSFER` and the leader to send it to."},
+       .remark = "Always returns an error with the leader's address. "
+                 "Send `RAFT.TRANSFER` to the leader instead."},
       {.name = "replicas",
        .arity = 3,
        .flags = kAdmin | kStale,
        .keys = {},
        .local = cluster_replicas,
        .group = "cluster",
-       .summary = "Describes the members that follow the leader.",
+       .summary = "Lists the followers of the specified leader.",
        .since = "5.0.0",
-       .complexity = "O(N) where N is the number of members",
+       .complexity = "O(N), where N is the number of members",
        .arguments = kNodeArguments,
        .tips = "nondeterministic_output"},
       {.name = "slaves",
@@ -473,9 +485,9 @@ std::span<const CommandSpec> cluster_subcommands() {
        .keys = {},
        .local = cluster_replicas,
        .group = "cluster",
-       .summary = "Describes the members that follow the leader.",
+       .summary = "Lists the followers of the specified leader.",
        .since = "3.0.0",
-       .complexity = "O(N) where N is the number of members",
+       .complexity = "O(N), where N is the number of members",
        .arguments = kNodeArguments,
        .tips = "nondeterministic_output",
        .deprecated_since = "5.0.0",
@@ -486,11 +498,12 @@ std::span<const CommandSpec> cluster_subcommands() {
        .keys = {},
        .local = cluster_count_failure_reports,
        .group = "cluster",
-       .summary = "Returns whether the leader takes a member for dead.",
+       .summary = "Reports whether the leader considers a member to be down.",
        .since = "3.0.0",
-       .complexity = "O(N) where N is the number of members",
+       .complexity = "O(N), where N is the number of members",
        .arguments = kNodeArguments,
-       .remark = "1 if this node leads and has not heard from it; else 0.",
+       .remark = "Returns 1 if the leader of the member's shard cannot reach the member, "
+                 "and 0 otherwise.",
        .tips = "nondeterministic_output"},
       {.name = "saveconfig",
        .arity = 2,
@@ -498,21 +511,21 @@ std::span<const CommandSpec> cluster_subcommands() {
        .keys = {},
        .local = cluster_saveconfig,
        .group = "cluster",
-       .summary = "Makes sure that the members are written down.",
+       .summary = "Has no effect, because the cluster membership is always persisted to disk.",
        .since = "3.0.0",
        .complexity = "O(1)",
-       .remark = "They always are: in the log."},
+       .remark = "The membership is stored in the Raft log."},
       {.name = "reset",
        .arity = -2,
        .flags = kAdmin | kStale | kNoScript,
        .keys = {},
        .local = cluster_reset,
        .group = "cluster",
-       .summary = "Would make the node forget its cluster.",
+       .summary = "Not supported. In Redis, clears the node's cluster state.",
        .since = "3.0.0",
        .complexity = "O(1)",
        .arguments = kResetArguments,
-       .remark = "Always an error that names `RAFT.MEMBERS REMOVE`."},
+       .remark = "Always returns an error. Use `RAFT.MEMBERS REMOVE` instead."},
       always_failing_spec("addslots", -3, cluster_slot_change, "3.0.0", kSlotsArguments),
       always_failing_spec("addslotsrange", -4, cluster_slot_change, "7.0.0", kSlotRangesArguments),
       always_failing_spec("delslots", -3, cluster_slot_change, "3.0.0", kSlotsArguments),
@@ -536,8 +549,8 @@ std::span<const CommandSpec> cluster_subcommands() {
 
 }  // namespace
 
-std::string cluster_node_name(const std::string& cluster_id, uint64_t member_id) {
-  const std::string seed = fmt::format("{}/{}", cluster_id, member_id);
+std::string cluster_node_name(const std::string& shard_id, uint64_t member_id) {
+  const std::string seed = fmt::format("{}/{}", shard_id, member_id);
   const XXH128_hash_t first = XXH3_128bits_withSeed(seed.data(), seed.size(), 0);
   const XXH128_hash_t second = XXH3_128bits_withSeed(seed.data(), seed.size(), 1);
   return fmt::format("{:016x}{:016x}{:08x}", first.high64, first.low64,
@@ -551,9 +564,9 @@ std::span<const CommandSpec> cluster_commands() {
        .flags = 0,
        .keys = {},
        .group = "cluster",
-       .summary = "A container for commands about the cluster.",
+       .summary = "A container for cluster commands.",
        .since = "3.0.0",
-       .complexity = "Depends on subcommand.",
+       .complexity = "Depends on the subcommand.",
        .subcommands = cluster_subcommands()},
       {.name = "readonly",
        .arity = 1,
@@ -561,19 +574,20 @@ std::span<const CommandSpec> cluster_commands() {
        .keys = {},
        .local = readonly,
        .group = "cluster",
-       .summary = "Lets a follower answer the reads of the connection.",
+       .summary = "Allows a follower to serve reads on this connection.",
        .since = "3.0.0",
        .complexity = "O(1)",
-       .remark = "With `--follower_reads=stale` what a follower answers may lag behind the leader; "
-                 "with `linearizable` it asks the leader first; with `off` it answers `MOVED` as "
-                 "before."},
+       .remark = "The behavior depends on `--follower_reads`. "
+                 "With `stale`, the follower may return stale data. With `linearizable`, "
+                 "the follower first checks with the leader that it is up to date. "
+                 "With `off`, reads are still redirected with `MOVED`."},
       {.name = "readwrite",
        .arity = 1,
        .flags = kLoading | kStale | kFast | kConnectionCategory,
        .keys = {},
        .local = readwrite,
        .group = "cluster",
-       .summary = "Takes back READONLY.",
+       .summary = "Turns off READONLY mode for this connection.",
        .since = "3.0.0",
        .complexity = "O(1)"},
       {.name = "asking",
@@ -582,10 +596,10 @@ std::span<const CommandSpec> cluster_commands() {
        .keys = {},
        .local = asking,
        .group = "cluster",
-       .summary = "Announces a command that follows an ASK redirection.",
+       .summary = "Indicates that the next command follows an ASK redirection.",
        .since = "3.0.0",
        .complexity = "O(1)",
-       .remark = "No client is sent `ASK`, so it has no effect."},
+       .remark = "Has no effect, because RaftKV never returns `ASK`."},
   };
   return kCommands;
 }

@@ -28,7 +28,7 @@ ClusterViewNode view_member(const Member& member, const Host& host, const raft::
                             const ClientState& client, const ShardLink* own = nullptr) {
   ClusterViewNode node;
   node.id = member.id;
-  node.name = cluster_node_name(host.cluster.cluster_id(), member.id);
+  node.name = cluster_node_name(host.cluster.shard_id(), member.id);
   node.host = member.client_host;
   node.port = member.client_port;
   node.peer_port = member.peer_port;
@@ -75,7 +75,7 @@ ClusterView view_other_shard(const ShardInfo& shard, const SlotSet& slots, const
   for (const ShardNode& listed : shard.nodes) {
     ClusterViewNode& node = view.nodes.emplace_back();
     node.id = listed.id;
-    node.name = cluster_node_name(shard.cluster_id, listed.id);
+    node.name = cluster_node_name(shard.shard_id, listed.id);
     node.host = listed.client_host;
     node.port = listed.client_port;
     node.peer_port = listed.peer_port;

@@ -70,7 +70,8 @@ Result<Member> decode_member_context(uint64_t id, std::string_view context) {
   context = context.substr(0, parts_begin);
   const size_t at = context.find('@');
   if (at == std::string_view::npos) {
-    return std::unexpected(fmt::format("'{}' is not client_host:port@peer_host:port", context));
+    return std::unexpected(fmt::format(
+        "invalid member address '{}': expected client_host:port@peer_host:port", context));
   }
   const auto client = RAFTKV_TRY(parse_address(context.substr(0, at)));
   const auto peer = RAFTKV_TRY(parse_address(context.substr(at + 1)));
@@ -139,7 +140,8 @@ raft::Membership bootstrap_membership(const std::vector<Member>& members) {
 std::string address_conflict(const std::vector<Member>& others, const Member& member) {
   const Address wanted[] = {client_endpoint(member), peer_endpoint(member)};
   if (wanted[0] == wanted[1]) {
-    return fmt::format("{} can't serve both clients and peers", wanted[0].to_string());
+    return fmt::format("{} cannot be both the client address and the peer address",
+                       wanted[0].to_string());
   }
   for (const Address& endpoint : wanted) {
     if (is_any_address(endpoint.host)) {
@@ -149,7 +151,7 @@ std::string address_conflict(const std::vector<Member>& others, const Member& me
     for (const Member& other : others) {
       if (other.id == member.id) continue;
       if (endpoint == client_endpoint(other) || endpoint == peer_endpoint(other)) {
-        return fmt::format("{} is an address of node {}", endpoint.to_string(), other.id);
+        return fmt::format("{} is already used by node {}", endpoint.to_string(), other.id);
       }
     }
   }

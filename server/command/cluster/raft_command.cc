@@ -37,7 +37,7 @@ void write_member(const ClusterState& cluster, const raft::Status& status, const
   }
   reply.map(11);
   number_field(reply, "id", member.id);
-  text_field(reply, "name", cluster_node_name(cluster.cluster_id(), member.id));
+  text_field(reply, "name", cluster_node_name(cluster.shard_id(), member.id));
   text_field(reply, "node_name", name_of(member));
   text_field(reply, "role", member_role_text(member.role));
   text_field(reply, "client", client_endpoint(member).to_string());
@@ -60,7 +60,7 @@ void members_list(LocalContext& context) {
   const MembershipStatus membership = host.cluster.membership();
   resp::ReplyWriter& reply = context.reply;
   reply.map(7);
-  text_field(reply, "cluster_id", host.cluster.cluster_id());
+  text_field(reply, "shard_id", host.cluster.shard_id());
   number_field(reply, "answered_by", host.cluster.self_id());
   number_field(reply, "leader", status.leader);
   number_field(reply, "term", status.term);
@@ -165,9 +165,10 @@ std::span<const CommandSpec> members_subcommands() {
        .group = "raft",
        .summary = "Lists the members with their roles, addresses and replication progress.",
        .since = "7.0.0",
-       .complexity = "O(N) where N is the number of members",
-       .remark = "Any node answers, by its own log. `active`, `match` and `lag` are known to the "
-                 "leader only, and -1 elsewhere. `phase`: `stable`, `changing` or `joint`.",
+       .complexity = "O(N), where N is the number of members",
+       .remark = "Can be sent to any node; the reply is based on that node's log. "
+                 "Only the leader reports `active`, `match` and `lag`; on other nodes, "
+                 "these fields are -1. `phase` is `stable`, `changing` or `joint`.",
        .tips = "nondeterministic_output"},
       {.name = "add",
        .arity = -5,
@@ -175,13 +176,13 @@ std::span<const CommandSpec> members_subcommands() {
        .keys = {},
        .session = SessionOperation::kAddMember,
        .group = "raft",
-       .summary = "Adds a node, which gets the log, and votes once it has caught up.",
+       .summary = "Adds a node as a learner, and promotes it to a voter once it has caught up.",
        .since = "7.0.0",
-       .complexity = "O(N) where N is the number of members",
+       .complexity = "O(N), where N is the number of members",
        .arguments = kAddArguments,
-       .remark = "`OK` when the change is committed; with `NOPROMOTE` it stays a learner until "
-                 "`RAFT.MEMBERS PROMOTE`. `MOVED` on a follower. One change at a time: "
-                 "`TRYAGAIN`.",
+       .remark = "Returns `OK` once the change is committed. With `NOPROMOTE`, the node remains "
+                 "a learner until you run `RAFT.MEMBERS PROMOTE`. Returns `MOVED` on a follower, "
+                 "and `TRYAGAIN` while another membership change is in progress.",
        .audited = true},
       {.name = "remove",
        .arity = -3,
@@ -189,12 +190,13 @@ std::span<const CommandSpec> members_subcommands() {
        .keys = {},
        .session = SessionOperation::kRemoveMember,
        .group = "raft",
-       .summary = "Removes a node.",
+       .summary = "Removes a node from the cluster.",
        .since = "7.0.0",
-       .complexity = "O(N) where N is the number of members",
+       .complexity = "O(N), where N is the number of members",
        .arguments = kVoterArguments,
-       .remark = "Refused if a majority of the remaining voters does not answer, unless `FORCE`. A "
-                 "leader that removes itself transfers leadership first.",
+       .remark = "A majority of the remaining voters must be reachable; "
+                 "`FORCE` skips this check. "
+                 "If the node is the leader, it transfers leadership first.",
        .audited = true},
       {.name = "promote",
        .arity = -3,
@@ -202,12 +204,12 @@ std::span<const CommandSpec> members_subcommands() {
        .keys = {},
        .session = SessionOperation::kPromoteMember,
        .group = "raft",
-       .summary = "Lets a learner vote.",
+       .summary = "Promotes a learner to a voter.",
        .since = "7.0.0",
-       .complexity = "O(N) where N is the number of members",
+       .complexity = "O(N), where N is the number of members",
        .arguments = kVoterArguments,
-       .remark = "Needed only after `NOPROMOTE`. Refused if a majority of the voters with it does "
-                 "not answer, unless `FORCE`.",
+       .remark = "Needed only if the node was added with `NOPROMOTE`. A majority of the voters, "
+                 "counting the new voter, must be reachable; `FORCE` skips this check.",
        .audited = true},
       {.name = "update",
        .arity = -5,
@@ -217,10 +219,12 @@ std::span<const CommandSpec> members_subcommands() {
        .group = "raft",
        .summary = "Changes the addresses of a member.",
        .since = "7.0.0",
-       .complexity = "O(N) where N is the number of members",
+       .complexity = "O(N), where N is the number of members",
        .arguments = kUpdateArguments,
-       .remark = "Before the node is started there. Refused if the others are no majority without "
-                 "it, unless `FORCE`. A leader that moves transfers leadership first.",
+       .remark = "Run this command before starting the node with its new addresses. "
+                 "The other voters must be able to form a majority without that node; "
+                 "`FORCE` skips this check. "
+                 "If the node is the leader, it transfers leadership first.",
        .audited = true},
       {.name = "help",
        .arity = 2,
@@ -243,10 +247,11 @@ std::span<const CommandSpec> upgrade_subcommands() {
        .keys = {},
        .local = upgrade_status,
        .group = "raft",
-       .summary = "Returns the cluster version, and the newest one that each member supports.",
+       .summary = "Returns the cluster version and the latest version that each member supports.",
        .since = "7.0.0",
-       .complexity = "O(N) where N is the number of members",
-       .remark = "Any node answers. `supports` is 0 for a member that it has not heard lately.",
+       .complexity = "O(N), where N is the number of members",
+       .remark = "Can be sent to any node. If that node has had no recent contact with a member, "
+                 "the member's `supports` field is 0.",
        .tips = "nondeterministic_output"},
       {.name = "finish",
        .arity = 2,
@@ -254,11 +259,12 @@ std::span<const CommandSpec> upgrade_subcommands() {
        .keys = {},
        .session = SessionOperation::kFinishUpgrade,
        .group = "raft",
-       .summary = "Raises the cluster version to the newest one that all members support.",
+       .summary = "Upgrades the cluster version to the latest version that all members support.",
        .since = "7.0.0",
-       .complexity = "O(N) where N is the number of members",
-       .remark = "After that no node can go back to an older release. All members must run, "
-                 "learners too. `OK` when the change is committed, or if there is nothing to do.",
+       .complexity = "O(N), where N is the number of members",
+       .remark = "Afterwards, no node can be downgraded to an older release. "
+                 "All members must be running, including learners. "
+                 "Returns `OK` once the change is committed, or if there is nothing to do.",
        .audited = true},
       {.name = "help",
        .arity = 2,
@@ -282,33 +288,33 @@ std::span<const CommandSpec> raft_commands() {
        .flags = 0,
        .keys = {},
        .group = "raft",
-       .summary = "A container for commands about the members of the group.",
+       .summary = "A container for membership commands.",
        .since = "7.0.0",
-       .complexity = "Depends on subcommand.",
-       .subcommands = members_subcommands(),
-       .remark = "RaftKV's own."},
+       .complexity = "Depends on the subcommand.",
+       .subcommands = members_subcommands()},
       {.name = "raft.upgrade",
        .arity = -2,
        .flags = 0,
        .keys = {},
        .group = "raft",
-       .summary = "A container for commands about the cluster version.",
+       .summary = "A container for cluster version commands.",
        .since = "7.0.0",
-       .complexity = "Depends on subcommand.",
+       .complexity = "Depends on the subcommand.",
        .subcommands = upgrade_subcommands(),
-       .remark = "RaftKV's own. See [upgrades.md](../operating/upgrades.md)."},
+       .remark = "See [upgrades.md](../operating/upgrades.md)."},
       {.name = "raft.events",
        .arity = -1,
        .flags = kAdmin | kNoScript | kStale | kLoading,
        .keys = {},
        .local = events,
        .group = "raft",
-       .summary = "Returns the recent events of the node.",
+       .summary = "Returns this node's recent events.",
        .since = "7.0.0",
-       .complexity = "O(N) where N is the number of events, 1000 at most",
+       .complexity = "O(N), where N is the number of events (at most 1000)",
        .arguments = kEventsArguments,
-       .remark = "RaftKV's own. Elections, members, snapshots, slow disks and the like, the oldest "
-                 "first; with `SINCE` only those after that `time_us`.",
+       .remark = "Events include elections, membership changes, "
+                 "snapshots and slow disk warnings. They are listed oldest first. "
+                 "`SINCE` returns only the events after the specified `time_us`.",
        .tips = "nondeterministic_output"},
       {.name = "raft.findings",
        .arity = 1,
@@ -318,11 +324,11 @@ std::span<const CommandSpec> raft_commands() {
        .group = "raft",
        .summary = "Reports the health of the cluster, with advice for each problem.",
        .since = "7.0.0",
-       .complexity = "O(N) where N is the number of members",
-       .remark =
-           "RaftKV's own. As this node sees it, the gravest first. `rule` is a word that stays "
-           "the same, `node` the member that it is about, or 0. `raftkv-cli doctor` asks all "
-           "nodes.",
+       .complexity = "O(N), where N is the number of members",
+       .remark = "Reports only the problems that this node can see, starting with the most severe. "
+                 "`rule` is a stable identifier for the type of problem. "
+                 "`node` is the ID of the affected member, or 0 if no single member is affected. "
+                 "To check all nodes, run `raftkv-cli doctor`.",
        .tips = "nondeterministic_output"},
       {.name = "raft.setting",
        .arity = -3,
@@ -330,39 +336,43 @@ std::span<const CommandSpec> raft_commands() {
        .keys = {},
        .operation = StateOperation::kChangeSettings,
        .group = "raft",
-       .summary = "Changes settings that the nodes have in common.",
+       .summary = "Changes cluster-wide settings.",
        .since = "7.0.0",
        .complexity = "O(1)",
        .arguments = kSettingArguments,
-       .remark = "RaftKV's own. What `CONFIG SET` of such a setting becomes in the log.",
+       .remark = "This command is written to the log "
+                 "when `CONFIG SET` changes a cluster-wide setting.",
        .validate = validate_setting,
-       .audited = true},
+       .audited = true,
+       .internal = true},
       {.name = kEvictCommand,
        .arity = 3,
        .flags = kAdmin | kNoScript | kHiddenWrite,
        .keys = key_at(2, kKeyRm | kKeyDelete),
        .data = evict,
        .group = "raft",
-       .summary = "Deletes a key because memory is short.",
+       .summary = "Evicts a key to free memory.",
        .since = "7.0.0",
        .complexity = "O(1)",
        .arguments = kEvictArguments,
-       .remark = "RaftKV's own. What a leader writes into the log by `maxmemory-policy`. "
-                 "`VOLATILE` spares a key without a time to live.",
-       .validate = validate_eviction},
+       .remark = "The leader writes this command to the log when it evicts a key under "
+                 "`maxmemory-policy`. With `VOLATILE`, a key that has no TTL is not evicted.",
+       .validate = validate_eviction,
+       .internal = true},
       {.name = "raft.resetclock",
        .arity = -1,
        .flags = kClusterChangeFlags,
        .keys = {},
        .session = SessionOperation::kResetClock,
        .group = "raft",
-       .summary = "Sets the cluster's time to the wall clocks of the voters.",
+       .summary = "Resets the cluster's clock to match the system clocks of the voters.",
        .since = "7.0.0",
        .complexity = "O(1)",
        .arguments = kResetClockArguments,
-       .remark = "RaftKV's own. Remaining TTLs are kept, and expired keys stay expired. Without "
-                 "`CONFIRM` the error says how far the time would move. Refused unless a quorum "
-                 "of the voters' clocks agrees with the leader's.",
+       .remark = "Remaining TTLs are preserved, and expired keys stay expired. "
+                 "Without `CONFIRM`, "
+                 "the command only returns an error that shows how much the clock would change. "
+                 "The clocks of a majority of the voters must agree with the leader's clock.",
        .audited = true},
       {.name = "raft.transfer",
        .arity = -1,
@@ -370,12 +380,13 @@ std::span<const CommandSpec> raft_commands() {
        .keys = {},
        .session = SessionOperation::kTransferLeadership,
        .group = "raft",
-       .summary = "Transfers leadership to a node, or to the most caught-up voter.",
+       .summary = "Transfers leadership to the specified node, or to the most up-to-date voter.",
        .since = "7.0.0",
        .complexity = "O(1)",
        .arguments = kTransferArguments,
-       .remark = "RaftKV's own. `OK` once another node leads; commands that come meanwhile wait, "
-                 "and are answered `MOVED`. `MOVED` on a follower.",
+       .remark = "Returns `OK` once another node is the leader. "
+                 "Commands that arrive during the transfer are delayed until it completes, "
+                 "and are then redirected with `MOVED`. Returns `MOVED` on a follower.",
        .audited = true},
   };
   return kCommands;

@@ -14,7 +14,7 @@ namespace raftkv::server {
 namespace {
 
 constexpr uint64_t kHandoffPauseMsMax = 5000;
-// Leaves room for the increments of all future migrations.
+// Leaves room for the increments of all future slot moves.
 constexpr uint64_t kSlotEpochMax = uint64_t{1} << 60;
 
 // Reads the arguments after the subcommand in their order, and keeps the first error.
@@ -26,7 +26,7 @@ class ShardArgs {
   uint64_t number(std::string_view name, uint64_t min, uint64_t max) {
     uint64_t value = 0;
     if (parse_number(word(), value) && value >= min && value <= max) return value;
-    fail(fmt::format("the {} must be a number from {} to {}", name, min, max));
+    fail(fmt::format("{} must be an integer between {} and {}", name, min, max));
     return min;
   }
   uint32_t shard() { return static_cast<uint32_t>(number("shard", 1, kShardsMax)); }
@@ -34,20 +34,20 @@ class ShardArgs {
     const std::string_view text = word();
     if (text.empty() || text.size() > 64 ||
         !std::ranges::all_of(text, [](char c) { return c > ' ' && c <= '~'; })) {
-      fail("a token has 1 to 64 printable characters, and no space");
+      fail("the token must consist of 1 to 64 printable characters, with no spaces");
     }
     return text;
   }
   SlotSet slots() {
     const auto slots = SlotSet::parse(word());
-    if (!slots || slots->empty()) fail(slots ? "no slot is named" : slots.error().text);
+    if (!slots || slots->empty()) fail(slots ? "no slots specified" : slots.error().text);
     return slots.value_or(SlotSet());
   }
   Topology topology() {
     const auto topology = Topology::decode(word());
     auto valid = topology ? topology->validate() : without_value(topology);
     if (valid && topology->slots.newest(SlotSet::all()).epoch > kSlotEpochMax)
-      valid = std::unexpected("an epoch is too high");
+      valid = std::unexpected("slot epoch out of range");
     if (!valid) fail("invalid topology: " + valid.error().text);
     return topology.value_or(Topology());
   }
@@ -73,7 +73,7 @@ ShardCall read_shard_call(StateOperation operation, ShardArgs& in) {
   } else if (operation == StateOperation::kLearnTopology ||
              operation == StateOperation::kGrantShards) {
     call.topology = in.topology();
-  } else if (operation == StateOperation::kMigrateSlots) {
+  } else if (operation == StateOperation::kFenceSlots) {
     call.slots = in.slots();
   } else if (operation == StateOperation::kImportSlots) {
     call.token = in.token();
@@ -116,12 +116,13 @@ std::string validate_shard_call(Args args) {
 
 std::string validate_handoff_pause(Args args) {
   ShardArgs in(args);
-  in.number("pause in milliseconds", 1, kHandoffPauseMsMax);
+  in.number("the pause duration in milliseconds", 1, kHandoffPauseMsMax);
   return in.error();
 }
 
 std::string refuse_leader_record(Args) {
-  return "ERR only a leader writes this command into its log; see raftkv-cli shards";
+  return "ERR this command is internal to the Raft log and cannot be sent by clients; "
+         "use 'raftkv-cli shards' to manage shards";
 }
 
 constexpr ArgDoc kTopologyArg = {.name = "topology", .type = "string"};
@@ -148,7 +149,7 @@ constexpr CommandFlags kShardFlags = kAdmin | kNoScript | kNoMulti;
 template <StateOperation kOperation>
 constexpr CommandSpec shard_write(const char* name, std::span<const ArgDoc> arguments,
                                   const char* summary, const char* remark) {
-  const bool by_leader = kOperation >= StateOperation::kEndTrim;
+  const bool by_leader = kOperation >= StateOperation::kEndCleanup;
   return {.name = name,
           .arity = 2 + static_cast<int>(arguments.size()),
           .flags = kShardFlags | kStateMachine | kHiddenWrite,
@@ -157,7 +158,7 @@ constexpr CommandSpec shard_write(const char* name, std::span<const ArgDoc> argu
           .group = "raft",
           .summary = summary,
           .since = "7.0.0",
-          .complexity = "O(N) where N is the number of slots",
+          .complexity = "O(N), where N is the number of slots",
           .arguments = arguments,
           .remark = remark,
           .validate = by_leader ? refuse_leader_record : validate_shard_call<kOperation>,
@@ -173,26 +174,26 @@ std::span<const CommandSpec> shard_subcommands() {
        .keys = {},
        .operation = kShowShard,
        .group = "raft",
-       .summary = "Describes this shard, with its committed topology.",
+       .summary = "Returns this shard's state and committed topology.",
        .since = "7.0.0",
-       .complexity = "O(N) where N is the number of slots and clients",
-       .remark = "RaftKV's own.",
+       .complexity = "O(N), where N is the number of slots plus the number of clients",
        .tips = "nondeterministic_output"},
-      shard_write<kJoinShard>("join", kShardJoinArguments,
-                              "Makes this cluster a shard of a deployment.",
-                              "RaftKV's own. With a version other than 0, it serves only when it "
-                              "has that version of the users, libraries and settings."),
+      shard_write<kJoinShard>("join", kShardJoinArguments, "Adds this shard to a cluster.",
+                              "If `shared-version` is not 0, the shard does not serve clients "
+                              "until it has received that version of the shared configuration "
+                              "(users, function libraries and settings)."),
       {.name = "offer",
        .arity = 4,
        .flags = kShardFlags | kLeaderOnly,
        .keys = {},
        .session = SessionOperation::kOfferShard,
        .group = "raft",
-       .summary = "Asks the shards of a topology to grant this cluster its number.",
+       .summary = "Requests a shard number for this shard from the shards in the "
+                  "specified topology.",
        .since = "7.0.0",
-       .complexity = "O(N) where N is the number of nodes",
+       .complexity = "O(N), where N is the number of nodes",
        .arguments = std::span(kShardJoinArguments).first(2),
-       .remark = "RaftKV's own. The request goes to the peer ports, and may be lost.",
+       .remark = "The request is sent to the peer ports, and delivery is not guaranteed.",
        .validate = validate_offer},
       {.name = "verify",
        .arity = 3,
@@ -200,54 +201,66 @@ std::span<const CommandSpec> shard_subcommands() {
        .keys = {},
        .session = SessionOperation::kVerifyGrants,
        .group = "raft",
-       .summary = "Checks whether this shard would accept the new grants of a topology.",
+       .summary = "Checks whether this shard would accept the new shard number assignments in "
+                  "the specified topology.",
        .since = "7.0.0",
-       .complexity = "O(N) where N is the number of slots",
+       .complexity = "O(N), where N is the number of slots",
        .arguments = {&kTopologyArg, 1},
-       .remark = "RaftKV's own. `INUSE`: a shard still hears the present holder of a number. "
-                 "`NOOFFER`: no offer of the new holder has arrived.",
+       .remark = "Returns `INUSE` if the Raft group "
+                 "that currently holds a shard number is still reachable. Returns `NOOFFER` "
+                 "if no `RAFT.SHARD OFFER` request has been received from the new group.",
        .validate = validate_offer},
       shard_write<kGrantShards>(
           "grant", {&kTopologyArg, 1},
-          "Gives shard numbers to the clusters that a topology lists with new grants.",
-          "RaftKV's own. It has the errors of `VERIFY`."),
-      shard_write<kLearnTopology>(
-          "learn", {&kTopologyArg, 1}, "Merges another shard's topology into that of this shard.",
-          "RaftKV's own. It changes no grant, and neither gives nor takes a slot."),
-      shard_write<kMigrateSlots>("migrate", {&kSlotsArg, 1},
-                                 "Raises the epoch of slots, and returns it.",
-                                 "RaftKV's own. This ends all earlier migrations of these slots."),
+          "Assigns shard numbers to Raft groups according to the specified topology.",
+          "Returns the same errors as `VERIFY`."),
+      shard_write<kLearnTopology>("learn", {&kTopologyArg, 1},
+                                  "Merges another shard's topology into this shard's topology.",
+                                  "Does not change any shard number assignments, "
+                                  "or the set of slots that this shard owns."),
+      shard_write<kFenceSlots>("fence", {&kSlotsArg, 1},
+                               "Increments the epoch of the specified slots "
+                               "and returns the new epoch.",
+                               "Cancels all earlier moves of these slots."),
       shard_write<kImportSlots>("import", kShardImportArguments,
-                                "Begins to import the keys of another shard's slots.",
-                                "RaftKV's own. `RAFT.IMPORT APPLY` writes them. Only a higher "
-                                "epoch of one of the slots ends the import."),
+                                "Starts importing the keys in the specified slots "
+                                "from another shard.",
+                                "The keys are written with `RAFT.IMPORT APPLY`. "
+                                "The import remains active "
+                                "until the epoch of one of the slots is incremented."),
       {.name = "pause",
        .arity = 3,
        .flags = kShardFlags | kBlocking | kLeaderOnly,
        .keys = {},
        .session = SessionOperation::kPauseForHandoff,
        .group = "raft",
-       .summary = "Pauses all writes, and returns the replication offset of the last one.",
+       .summary = "Pauses all writes and returns the replication offset of the last write.",
        .since = "7.0.0",
        .complexity = "O(1)",
        .arguments = kShardPauseArguments,
-       .remark = "RaftKV's own. Expiry and eviction pause, too. A handoff ends the pause.",
+       .remark = "Also pauses expiration and eviction. "
+                 "Writes resume when the slots are handed off.",
        .validate = validate_handoff_pause,
        .audited = true},
       shard_write<kHandOffSlots>("handoff", kShardHandoffArguments,
-                                 "Gives slots to the shard that has imported them.",
-                                 "RaftKV's own. `TRYAGAIN`: there are writes after the offset. "
-                                 "`STALEEPOCH`: the migration was ended."),
-      shard_write<kLeaveDeployment>(
-          "leave", {}, "Takes a shard without slots out of its deployment.", "RaftKV's own."),
-      shard_write<kEndTrim>("trimmed", {}, "Records that the keys of foreign slots are deleted.",
-                            "RaftKV's own. Only a leader writes it, into its log."),
-      shard_write<kSetSharedVersion>("adopted", kShardAdoptedArguments,
-                                     "Records the version of the users, libraries and settings.",
-                                     "RaftKV's own. Only a leader writes it, into its log."),
-      shard_write<kRecordReplacement>("replaced", {},
-                                      "Records that another cluster has this shard's number.",
-                                      "RaftKV's own. Only a leader writes it, into its log."),
+                                 "Hands off slots to the shard that imported them.",
+                                 "Returns `TRYAGAIN` if any writes occurred after `offset`, "
+                                 "and `STALEEPOCH` if the slot move was canceled."),
+      shard_write<kLeaveCluster>(
+          "leave", {}, "Removes this shard from its cluster. The shard must not own any slots.",
+          ""),
+      shard_write<kEndCleanup>(
+          "cleaned", {},
+          "Records that this shard has finished cleaning up the slots that it no longer owns.",
+          "Written to the log by the leader. Clients cannot send this command."),
+      shard_write<kSetSharedVersion>(
+          "adopted", kShardAdoptedArguments,
+          "Records the version of the shared configuration "
+          "(users, function libraries and settings).",
+          "Written to the log by the leader. Clients cannot send this command."),
+      shard_write<kRecordReplacement>(
+          "replaced", {}, "Records that another Raft group has taken over this shard's number.",
+          "Written to the log by the leader. Clients cannot send this command."),
       {.name = "help",
        .arity = 2,
        .flags = kLoading | kStale,
@@ -284,11 +297,11 @@ std::span<const CommandSpec> shard_commands() {
        .flags = 0,
        .keys = {},
        .group = "raft",
-       .summary = "A container for the commands of raftkv-cli shards.",
+       .summary = "A container for internal shard management commands.",
        .since = "7.0.0",
-       .complexity = "Depends on subcommand.",
+       .complexity = "Depends on the subcommand.",
        .subcommands = shard_subcommands(),
-       .remark = "RaftKV's own."}};
+       .internal = true}};
   return kCommands;
 }
 

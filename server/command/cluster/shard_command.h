@@ -48,8 +48,8 @@ inline bool changes_topology(const CommandSpec& spec) {
          spec.session == SessionOperation::kPauseForHandoff;
 }
 inline constexpr std::string_view kSharedChangeInMultiError =
-    "ERR all shards share users, functions and cluster-wide settings, so a transaction can't "
-    "change them; send this command by itself";
+    "ERR users, functions and cluster-wide settings are shared by all shards and cannot be "
+    "changed in a transaction; send this command outside MULTI";
 
 std::span<const CommandSpec> shard_commands();
 

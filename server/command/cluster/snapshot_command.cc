@@ -33,11 +33,11 @@ void snapshot_read(LocalContext& context) {
   const auto [index, term, offset, count] = numbers;
   // The file may have data from after a change of users that this node does not know yet.
   if (index > context.host.dataset.applied_index()) {
-    return context.reply.error(context.host.dataset.loading()
-                                   ? "LOADING this node has not loaded that snapshot yet"
-                                   : "NOSNAPSHOT this node has not reached that index; "
-                                     "RAFT.SNAPSHOT INFO names its newest "
-                                     "snapshot");
+    return context.reply.error(
+        context.host.dataset.loading()
+            ? "LOADING this node has not finished loading the requested snapshot"
+            : "NOSNAPSHOT this node has not reached the requested index; "
+              "use RAFT.SNAPSHOT INFO to find its latest snapshot");
   }
   const auto bytes = context.host.persistence.read_snapshot(index, term, offset, count);
   if (!bytes) return context.reply.error(bytes.error().text);
@@ -61,10 +61,10 @@ std::span<const CommandSpec> snapshot_subcommands() {
        .keys = {},
        .local = snapshot_info,
        .group = "raft",
-       .summary = "Describes the node's newest snapshot.",
+       .summary = "Returns information about this node's latest snapshot.",
        .since = "7.0.0",
        .complexity = "O(1)",
-       .remark = "`index` 0: there is none yet; `SAVE` takes one.",
+       .remark = "`index` is 0 if there is no snapshot yet. Use `SAVE` to take one.",
        .tips = "nondeterministic_output"},
       {.name = "read",
        .arity = 6,
@@ -72,13 +72,14 @@ std::span<const CommandSpec> snapshot_subcommands() {
        .keys = {},
        .local = snapshot_read,
        .group = "raft",
-       .summary = "Returns bytes of a snapshot's file, a Redis RDB file.",
+       .summary = "Reads part of a snapshot file, which is in Redis RDB format.",
        .since = "7.0.0",
-       .complexity = "O(N) where N is the number of bytes",
+       .complexity = "O(N), where N is the number of bytes",
        .arguments = kReadArguments,
-       .remark = "At most 1 MiB at a time; empty at the end. A file that is being read stays "
-                 "readable when newer ones have replaced it, for a minute after the last read of "
-                 "it; then `NOSNAPSHOT`. Its user must be allowed to read all keys.",
+       .remark = "Returns at most 1 MiB per call, and an empty string at the end of the file. "
+                 "If a newer snapshot replaces the one being read, "
+                 "the old snapshot remains available for one minute after the last read. "
+                 "Later reads fail with `NOSNAPSHOT`. Requires permission to read all keys.",
        .tips = "nondeterministic_output",
        .reads_any_key = [](Args) { return ""; }},
       {.name = "help",
@@ -103,11 +104,11 @@ std::span<const CommandSpec> snapshot_commands() {
        .flags = 0,
        .keys = {},
        .group = "raft",
-       .summary = "A container for commands about the node's snapshot files.",
+       .summary = "A container for commands that read this node's snapshot files.",
        .since = "7.0.0",
-       .complexity = "Depends on subcommand.",
+       .complexity = "Depends on the subcommand.",
        .subcommands = snapshot_subcommands(),
-       .remark = "RaftKV's own."},
+       .internal = true},
       backup_command(),
   };
   return kCommands;

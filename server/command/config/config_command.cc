@@ -134,7 +134,7 @@ void config_get(LocalContext& context) {
   const Args patterns = context.args.subspan(2);
   if (patterns.size() > kPatternsMax) {
     return context.reply.error(
-        fmt::format("ERR CONFIG GET takes {} patterns at most in one call", kPatternsMax));
+        fmt::format("ERR too many patterns; CONFIG GET accepts at most {} per call", kPatternsMax));
   }
   const auto globs = Glob::compile_all(patterns, Case::kIgnored);
   if (!globs) return context.reply.error(globs.error().text);
@@ -219,7 +219,7 @@ std::span<const CommandSpec> config_subcommands() {
        .group = "server",
        .summary = "Returns the settings whose names match any of the patterns.",
        .since = "2.0.0",
-       .complexity = "O(N) where N is the number of settings",
+       .complexity = "O(N), where N is the number of settings",
        .arguments = kGetArguments},
       {.name = "set",
        .arity = -4,
@@ -227,16 +227,17 @@ std::span<const CommandSpec> config_subcommands() {
        .keys = {},
        .local = config_set,
        .group = "server",
-       .summary =
-           "Changes settings of this node until it ends, or for longer after CONFIG REWRITE.",
+       .summary = "Changes this node's settings at runtime. "
+                  "Use CONFIG REWRITE to make the changes permanent.",
        .since = "2.0.0",
-       .complexity = "O(N) where N is the number of settings",
+       .complexity = "O(N), where N is the number of settings",
        .arguments = kConfigSetArguments,
-       .remark = "A setting that can't be changed accepts the value that it has. "
+       .remark = "An immutable parameter can be set to its current value without an error. "
                  "`notify-keyspace-events`, `maxmemory-policy`, `maxmemory-samples`, "
-                 "`lfu-log-factor` and `lfu-decay-time` count for all nodes, and stay. Within "
-                 "`MULTI` they can't share a call with other settings. `requirepass` needs a call "
-                 "of its own, which is `ACL SETUSER default resetpass >password`.",
+                 "`lfu-log-factor` and `lfu-decay-time` are cluster-wide and persistent. "
+                 "Inside `MULTI`, they cannot be combined with other settings in one call. "
+                 "`requirepass` must be set in a separate call, "
+                 "which is equivalent to `ACL SETUSER default resetpass >password`.",
        .tips = "request_policy:all_nodes response_policy:all_succeeded",
        .validate = validate_shared_setting,
        .secret = is_secret_of_config_set,
@@ -247,7 +248,7 @@ std::span<const CommandSpec> config_subcommands() {
        .keys = {},
        .local = config_resetstat,
        .group = "server",
-       .summary = "Sets the counters of INFO to zero.",
+       .summary = "Resets the counters reported by INFO.",
        .since = "2.0.0",
        .complexity = "O(1)",
        .audited = true},
@@ -257,12 +258,12 @@ std::span<const CommandSpec> config_subcommands() {
        .keys = {},
        .local = config_rewrite,
        .group = "server",
-       .summary = "Writes what CONFIG SET has changed into the configuration file.",
+       .summary = "Saves changes made with CONFIG SET to the configuration file.",
        .since = "2.8.0",
        .complexity = "O(1)",
-       .remark =
-           "Only of a node that was started with `--config`. Lines and comments stay where they "
-           "are. Refused at `--standalone_listen`: each node has a file of its own.",
+       .remark = "The node must have been started with `--config`. "
+                 "Comments and the order of existing lines are preserved. Not allowed on the "
+                 "standalone port (`--standalone_listen`), because each node has its own file.",
        .audited = true},
       {.name = "help",
        .arity = 2,

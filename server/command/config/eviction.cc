@@ -65,7 +65,7 @@ void evict(DataContext& context) {
   const data::Entry* entry = lookup_write(context, key);
   const bool any = same_word(context.args[1], kAllKeys);
   if (entry == nullptr || (!any && data::expiry_of(*entry) == data::kNoExpiry)) {
-    return context.reply.error("ERR the key is gone, or has no time to live any more");
+    return context.reply.error("ERR the key no longer exists or no longer has a TTL");
   }
   context.keyspace.erase(key);
   context.notify(EventClass::kEvicted, "evicted", key);

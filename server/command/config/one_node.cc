@@ -14,12 +14,12 @@ bool refuse_at_standalone_port(LocalContext& context, std::string_view command) 
   const auto self = std::ranges::find(host.cluster.members(), host.cluster.self_id(), &Member::id);
   const std::string own = self == host.cluster.members().end()
                               ? ""
-                              : fmt::format(" (that of n{}, which leads now: {}:{})", self->id,
+                              : fmt::format(" (the current leader is n{} at {}:{})", self->id,
                                             self->client_host, self->client_port);
-  context.reply.error(fmt::format(
-      "ERR {} is for one node, but this port always leads to the present leader: send it to the "
-      "node's own port{}",
-      command, own));
+  context.reply.error(
+      fmt::format("ERR {} applies to a single node, but this port always forwards commands to "
+                  "the leader; connect to the client port of the intended node instead{}",
+                  command, own));
   return true;
 }
 

@@ -50,20 +50,20 @@ struct SharedSetting {
 constexpr SharedSetting kSettings[] = {
     {kNotifyEvents, [](const SharedSettingValues& values) { return values.events.letters(); },
      set_events,
-     "Which keyspace notifications are published, in the letters of Redis: `Ag$lshzxeKEtmdn`. "
-     "Empty: none."},
+     "The keyspace notifications to publish, using Redis's event class letters: "
+     "`Ag$lshzxeKEtmdn`. An empty value disables notifications."},
     {"maxmemory-policy",
      [](const SharedSettingValues& values) { return std::string(name_of(values.eviction.policy)); },
      set_policy,
-     "Which keys are deleted when the data reach `maxmemory`, by the names of Redis, such as "
-     "`allkeys-lru` or `volatile-ttl`. `noeviction`: none, and writes that need memory are "
-     "refused."},
+     "The eviction policy that applies when the dataset reaches `maxmemory`. "
+     "Accepts Redis's policy names, such as `allkeys-lru` or `volatile-ttl`. "
+     "With `noeviction`, no keys are evicted, and writes that need memory are refused."},
     {"maxmemory-samples",
      [](const SharedSettingValues& values) { return std::to_string(values.eviction.samples); },
      [](SharedSettingValues& values, std::string_view text) {
        return set_number(values.eviction.samples, text, 1);
      },
-     "How many keys are compared to choose one that is deleted. At least 1."},
+     "The number of keys that are sampled for each eviction. Must be at least 1."},
     {"lfu-log-factor",
      [](const SharedSettingValues& values) {
        return std::to_string(values.eviction.access.log_factor);
@@ -71,8 +71,8 @@ constexpr SharedSetting kSettings[] = {
      [](SharedSettingValues& values, std::string_view text) {
        return set_number(values.eviction.access.log_factor, text, 0);
      },
-     "For the LFU policies: the higher this value, the more accesses a key needs to increase its "
-     "counter."},
+     "Controls how quickly a key's LFU counter grows. "
+     "The higher the value, the more accesses are needed to increment the counter."},
     {"lfu-decay-time",
      [](const SharedSettingValues& values) {
        return std::to_string(values.eviction.access.decay_minutes);
@@ -80,8 +80,8 @@ constexpr SharedSetting kSettings[] = {
      [](SharedSettingValues& values, std::string_view text) {
        return set_number(values.eviction.access.decay_minutes, text, 0);
      },
-     "For the LFU policies: the minutes without an access after which the counter of a key "
-     "decreases by one. 0: never."},
+     "The number of minutes that a key must be idle before its LFU counter is decremented. "
+     "A value of 0 disables decay."},
 };
 
 const SharedSetting* setting_named(std::string_view name) {
@@ -162,7 +162,7 @@ std::string validate_setting(Args args) {
   if (args.size() % 2 == 0) return kSyntaxError;
   for (size_t i = 1; i < args.size(); i += 2) {
     if (setting_named(args[i]) != nullptr) continue;
-    return fmt::format("ERR the nodes have no setting '{}' in common, only {}", args[i],
+    return fmt::format("ERR '{}' is not a cluster-wide setting; expected one of: {}", args[i],
                        fmt::join(SharedSettingValues::names(), ", "));
   }
   const auto error = validate_setting_pairs(args.subspan(1));

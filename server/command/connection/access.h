@@ -21,13 +21,12 @@ namespace raftkv::server::acl {
 inline constexpr std::string_view kWrongPassword =
     "WRONGPASS invalid username-password pair or user is disabled.";
 inline constexpr std::string_view kTooManyGuesses =
-    "WRONGPASS this connection has sent too many wrong passwords; try again in a second";
+    "WRONGPASS too many failed login attempts on this connection; try again in a second";
 inline constexpr std::string_view kUsersLost =
-    "LOADING this node has lost its file of users, and admits no client until it has learned them "
-    "from the cluster";
+    "LOADING the users file is missing; clients are refused until this node has resynced";
 inline constexpr std::string_view kUsersOutdated =
-    "TRYAGAIN this node may lack the latest changes of users, so it can't tell whether this "
-    "command is permitted; wait until it has caught up, or log in as the operator";
+    "TRYAGAIN cannot check permissions, because this node may be missing recent ACL changes; "
+    "wait until it has caught up, or log in as the operator";
 
 struct Credentials {
   std::string_view user;

@@ -31,7 +31,7 @@ struct PeerTraffic {
 // A connection between this node and another member. There is one for each direction.
 struct LinkInfo {
   uint64_t member = 0;
-  bool outbound = false;  // this node has dialled, and sends on it
+  bool outbound = false;  // this node opened it, and sends on it
   uint64_t age_ms = 0;
   uint64_t unsent_bytes = 0;
 };
@@ -42,7 +42,8 @@ class ClusterState {
   virtual ~ClusterState() = default;
 
   virtual uint64_t self_id() const = 0;
-  virtual const std::string& cluster_id() const = 0;  // 40 hexadecimal characters
+  // 40 hexadecimal characters; empty while the node waits for the other initial members.
+  virtual const std::string& shard_id() const = 0;
   virtual raft::Status raft_status() const = 0;
   // Sorted by id. The standby thread may call this, too, under the consensus lock.
   virtual const std::vector<Member>& members() const = 0;
@@ -63,8 +64,8 @@ class ClusterState {
   virtual bool transferring_leadership() const { return false; }
 };
 
-// The 40-character node id that the cluster view shows for a member. It depends only on cluster id
-// and member id, so it is the same on every node and never changes.
-std::string cluster_node_name(const std::string& cluster_id, uint64_t member_id);
+// The 40-character node name that the cluster view shows for a member. It depends only on the shard
+// ID and the member ID, so it is the same on every node and never changes.
+std::string cluster_node_name(const std::string& shard_id, uint64_t member_id);
 
 }  // namespace raftkv::server

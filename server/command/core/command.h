@@ -248,12 +248,12 @@ enum class StateOperation : uint8_t {
   kJoinShard,
   kGrantShards,
   kLearnTopology,
-  kMigrateSlots,
+  kFenceSlots,
   kImportSlots,
   kHandOffSlots,
-  kLeaveDeployment,
+  kLeaveCluster,
   // Only a leader writes the rest, into its log.
-  kEndTrim,
+  kEndCleanup,
   kSetSharedVersion,
   kRecordReplacement,
 };
@@ -332,6 +332,9 @@ struct CommandSpec {
   // True if each call is recorded in the audit trail, because it controls the cluster or the node,
   // or copies data out. A node that may lack changes of users does not run such a command.
   bool audited = false;
+  // True if the command exists only for raftkv-cli or as a record in the log, and may change in any
+  // release (docs/reference/stability.md). Subcommands inherit it from their container.
+  bool internal = false;
 
   // Not declared: the CommandTable sets these in its copy of the declaration.
   CommandId id = kNoCommandId;

@@ -297,8 +297,12 @@ void reply_docs(resp::ReplyWriter& reply, const NamedCommand& command) {
   pairs.text("group", module ? "module" : spec.group);
   pairs.text("complexity", spec.complexity);
   if (module) pairs.text("module", module->name);
-  if (!std::string_view(spec.deprecated_since).empty()) {
-    reply_statuses(pairs.begin_pair("doc_flags"), {"deprecated"});
+  const bool deprecated = !std::string_view(spec.deprecated_since).empty();
+  std::vector<std::string_view> doc_flags;
+  if (deprecated) doc_flags.emplace_back("deprecated");
+  if (spec.internal) doc_flags.emplace_back("syscmd");
+  if (!doc_flags.empty()) reply_statuses(pairs.begin_pair("doc_flags"), doc_flags);
+  if (deprecated) {
     pairs.text("deprecated_since", spec.deprecated_since);
     pairs.text("replaced_by", spec.replaced_by);
   }

@@ -11,7 +11,6 @@
 #include "server/command/core/subcommand_text.h"
 
 namespace raftkv::server {
-namespace {
 
 void append_arguments(std::string& out, std::span<const ArgDoc> arguments) {
   for (const ArgDoc& argument : arguments) {
@@ -33,8 +32,6 @@ void append_arguments(std::string& out, std::span<const ArgDoc> arguments) {
     out += argument.flags & ArgDoc::kOptional ? " [" + text + "]" : " " + text;
   }
 }
-
-}  // namespace
 
 bool has_any_word(std::span<const std::string_view> args,
                   std::initializer_list<std::string_view> words) {
@@ -133,7 +130,12 @@ void reply_help(LocalContext& context) {
 }
 
 void reply_help_of(const CommandSpec& container, resp::ReplyWriter& reply) {
-  reply.array(1 + 2 * container.subcommands.size());
+  reply.array((container.internal ? 2 : 1) + 2 * container.subcommands.size());
+  if (container.internal) {
+    reply.simple(upper_word(container.name) +
+                 " is an internal command and may change in any release. "
+                 "Applications must not call it.");
+  }
   reply.simple(upper_word(container.name) +
                " <subcommand> [<arg> [value] [opt] ...]. Subcommands are:");
   for (const CommandSpec& subcommand : container.subcommands) {

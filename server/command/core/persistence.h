@@ -103,7 +103,7 @@ class Persistence {
   virtual Result<std::string> read_snapshot(uint64_t index, uint64_t term, uint64_t offset,
                                             uint64_t count) {
     (void)index, (void)term, (void)offset, (void)count;
-    return std::unexpected(std::string("ERR this node keeps no snapshots"));
+    return std::unexpected(std::string("ERR this node does not store snapshots"));
   }
   // The entries from `index` on that fit into `bytes`, but at least one. None if `bytes` is 0, or
   // if the node does not have that entry.

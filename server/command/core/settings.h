@@ -14,8 +14,8 @@
 namespace raftkv::server {
 
 inline constexpr char kNoAclFile[] =
-    "This Redis instance is not configured to use an ACL file. Users need none here: ACL SETUSER "
-    "changes them on all nodes, and they stay";
+    "This Redis instance is not configured to use an ACL file. RaftKV does not need one: "
+    "changes made with ACL SETUSER are persistent and apply to all nodes";
 
 // A setting as CONFIG shows it, under Redis's name ("maxclients"), or the flag's if Redis has none.
 struct Setting {

@@ -57,7 +57,7 @@ std::string payload_error_text(const PayloadError& error) {
   if (error.kind == PayloadError::Kind::kFooter)
     return "ERR DUMP payload version or checksum are wrong";
   if (error.kind == PayloadError::Kind::kFormat) return "ERR Bad data format";
-  return "ERR RaftKV can't hold keys " + error.text;
+  return "ERR RaftKV cannot store keys " + error.text;
 }
 
 constexpr char kInvalidTtl[] = "ERR Invalid TTL value, must be >= 0";

@@ -129,7 +129,8 @@ constexpr KeySpec destination() {
 }
 
 constexpr char kSearchComplexity[] =
-    "O(N+log(M)) with N members in the cells that cover the area, and M in the set";
+    "O(N + log M), where N is the number of members in the grid cells that cover the search area "
+    "and M is the size of the set";
 
 bool georadius_only_reads(Args args) {
   return !has_any_word(args.subspan(2), {"STORE", "STOREDIST"});
@@ -148,7 +149,7 @@ std::span<const CommandSpec> commands() {
        .group = "geo",
        .summary = "Adds members with their longitude and latitude to a sorted set.",
        .since = "3.2.0",
-       .complexity = "O(log(N)) for each member, with N in the set",
+       .complexity = "O(log N) per member added, where N is the size of the set",
        .arguments = kGeoaddArguments},
       {.name = "geodist",
        .arity = -4,
@@ -156,7 +157,7 @@ std::span<const CommandSpec> commands() {
        .keys = one_key(kKeyRo | kKeyAccess),
        .data = geo::geodist,
        .group = "geo",
-       .summary = "Returns how far two members are from each other.",
+       .summary = "Returns the distance between two members.",
        .since = "3.2.0",
        .complexity = "O(1)",
        .arguments = kGeodistArguments},
@@ -166,9 +167,9 @@ std::span<const CommandSpec> commands() {
        .keys = one_key(kKeyRo | kKeyAccess),
        .data = geo::geohash,
        .group = "geo",
-       .summary = "Returns the standard geohash texts of members.",
+       .summary = "Returns the standard geohash string of each given member.",
        .since = "3.2.0",
-       .complexity = "O(N) with N members asked for",
+       .complexity = "O(N), where N is the number of members specified",
        .arguments = kMembersArguments},
       {.name = "geopos",
        .arity = -2,
@@ -176,9 +177,9 @@ std::span<const CommandSpec> commands() {
        .keys = one_key(kKeyRo | kKeyAccess),
        .data = geo::geopos,
        .group = "geo",
-       .summary = "Returns the longitudes and latitudes of members.",
+       .summary = "Returns the longitude and latitude of each given member.",
        .since = "3.2.0",
-       .complexity = "O(N) with N members asked for",
+       .complexity = "O(N), where N is the number of members specified",
        .arguments = kMembersArguments},
       {.name = "geosearch",
        .arity = -7,
@@ -196,7 +197,8 @@ std::span<const CommandSpec> commands() {
        .keys = {key_at(1, kKeyOw | kKeyUpdate), key_at(2, kKeyRo | kKeyAccess)},
        .data = geo::geosearchstore,
        .group = "geo",
-       .summary = "Stores the members within a circle, a box or a polygon as a sorted set.",
+       .summary = "Finds the members within a circle, a box or a polygon, "
+                  "and stores them in a sorted set.",
        .since = "6.2.0",
        .complexity = kSearchComplexity,
        .arguments = kGeosearchstoreArguments},
@@ -207,7 +209,7 @@ std::span<const CommandSpec> commands() {
        .data = geo::georadius,
        .only_reads = georadius_only_reads,
        .group = "geo",
-       .summary = "Returns or stores the members within a circle around a point.",
+       .summary = "Returns or stores the members within a given radius of a point.",
        .since = "3.2.0",
        .complexity = kSearchComplexity,
        .arguments = kGeoradiusArguments,
@@ -219,7 +221,7 @@ std::span<const CommandSpec> commands() {
        .keys = one_key(kKeyRo | kKeyAccess),
        .data = geo::georadius_ro,
        .group = "geo",
-       .summary = "Returns the members within a circle around a point.",
+       .summary = "Returns the members within a given radius of a point.",
        .since = "3.2.10",
        .complexity = kSearchComplexity,
        .arguments = kGeoradiusRoArguments,
@@ -232,7 +234,7 @@ std::span<const CommandSpec> commands() {
        .data = geo::georadiusbymember,
        .only_reads = georadius_only_reads,
        .group = "geo",
-       .summary = "Returns or stores the members within a circle around a member.",
+       .summary = "Returns or stores the members within a given radius of another member.",
        .since = "3.2.0",
        .complexity = kSearchComplexity,
        .arguments = kByMemberArguments,
@@ -245,7 +247,7 @@ std::span<const CommandSpec> commands() {
        .keys = one_key(kKeyRo | kKeyAccess),
        .data = geo::georadiusbymember_ro,
        .group = "geo",
-       .summary = "Returns the members within a circle around a member.",
+       .summary = "Returns the members within a given radius of another member.",
        .since = "3.2.10",
        .complexity = kSearchComplexity,
        .arguments = kByMemberRoArguments,

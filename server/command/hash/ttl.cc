@@ -65,7 +65,7 @@ bool is_reproducible_or_reply(DataContext& context, const data::Entry* entry, Ar
     return data::is_due(hash.expiry(field), context.clock.now);
   };
   if (std::ranges::none_of(fields, has_expired)) return true;
-  context.reply.error("ERR a field may have expired at the source");
+  context.reply.error("ERR cannot replay this write: a field may have expired at the source");
   return false;
 }
 

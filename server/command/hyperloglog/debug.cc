@@ -66,7 +66,7 @@ void pfselftest(LocalContext& context) {
   }
   const auto count = static_cast<int64_t>(estimate(from_dense));
   if (std::abs(count - kElements) > kElements / 20) {
-    return context.reply.error("ERR TESTFAILED the estimate is too far off");
+    return context.reply.error("ERR TESTFAILED the estimate is off by more than 5%");
   }
   context.reply.ok();
 }

@@ -116,10 +116,10 @@ void write_shard(const ShardStatus& shard, InfoText& text) {
   if (shard.phase == ShardPhase::kSingle) return;
   text.field("raft_shard", shard.number);
   text.field("raft_shard_phase", name_of(shard.phase));
-  text.field("raft_shard_deployment", record.topology.deployment);
+  text.field("raft_cluster_id", record.topology.cluster_id);
   text.field("raft_shard_slots", record.topology.slots.slots_of(shard.number).size());
   text.field("raft_shard_importing_slots", record.importing.size());
-  text.field("raft_shard_trimming", record.trimming ? 1 : 0);
+  text.field("raft_shard_cleaning", record.cleaning ? 1 : 0);
   text.field("raft_shard_shared_version", record.shared_version);
   text.field("raft_shard_machine", machine_id());  // raftkv-cli doctor adds up maxmemory by it
   if (shard.phase == ShardPhase::kWaiting || shard.phase == ShardPhase::kDetached) return;
@@ -131,7 +131,7 @@ void write_shard(const ShardStatus& shard, InfoText& text) {
     std::string nodes;
     for (const ShardNode& node : info.nodes) nodes += (nodes.empty() ? "" : ";") + address(node);
     text.field(fmt::format("raft_shard{}", number),
-               fmt::format("cluster_id={},slots={},leader={},nodes={}", info.cluster_id,
+               fmt::format("shard_id={},slots={},leader={},nodes={}", info.shard_id,
                            record.topology.slots.slots_of(number).text(';'),
                            address(info.leader_node()), nodes));
   }
@@ -244,7 +244,7 @@ void write_info_replication(const InfoSource& source, InfoText& text) {
   const DiskStats disk = host.persistence.disk();
   text.field("master_failover_state",
              status.transfer_target != 0 ? "failover-in-progress" : "no-failover");
-  text.field("master_replid", host.cluster.cluster_id());
+  text.field("master_replid", host.cluster.shard_id());
   text.field("master_replid2", std::string(40, '0'));
   text.field("master_repl_offset", status.commit);
   text.field("second_repl_offset", -1);
@@ -267,7 +267,7 @@ void write_info_raft(const InfoSource& source, InfoText& text) {
   const DiskStats disk = host.persistence.disk();
   const Stats& stats = host.node.stats();
   text.field("raft_node_id", host.cluster.self_id());
-  text.field("raft_cluster_id", host.cluster.cluster_id());
+  text.field("raft_shard_id", host.cluster.shard_id());
   const VersionStatus versions = host.cluster.versions();
   text.field("raft_cluster_version", versions.cluster);
   text.field("raft_cluster_version_supported", versions.own);

@@ -102,30 +102,30 @@ void memory_doctor(LocalContext& context) {
   std::string report;
   if (sizes.smallest_maxmemory != 0 && sizes.counted > sizes.smallest_maxmemory / 10 * 9) {
     report += fmt::format(
-        "- The data take {} of {}, the lowest maxmemory of all nodes. Beyond it, writes that need "
-        "memory are refused.\n",
+        "- The dataset uses {}, and the lowest maxmemory setting of any node is {}. "
+        "Writes that need more memory are refused above this limit.\n",
         human_bytes(sizes.counted), human_bytes(sizes.smallest_maxmemory));
   }
   if (memory.resident > kLittle && ratio(memory.mapped, memory.active) > kMuch) {
     report += fmt::format(
-        "- The allocator keeps {} of free pages. It returns them to the system within a minute, or "
-        "at once after MEMORY PURGE.\n",
+        "- The allocator is holding {} of free pages. It returns them to the operating system "
+        "within a minute, or immediately after MEMORY PURGE.\n",
         human_bytes(memory.mapped - memory.active));
   }
   if (memory.resident > kLittle && ratio(memory.active, memory.allocated) > kMuch) {
     report += fmt::format(
-        "- Memory is fragmented: {} are free, but in pages that are partly used. The node gets "
-        "them back by itself. If this lasts, restart it; the other nodes serve clients "
-        "meanwhile.\n",
+        "- Memory is fragmented: {} of free memory is scattered across partially used pages. "
+        "The node reclaims this memory automatically. If the problem persists, restart the node; "
+        "the other nodes continue to serve clients.\n",
         human_bytes(memory.active - memory.allocated));
   }
   if (clients > kLittle && ratio(clients, memory.allocated) > 0.25) {
     report += fmt::format(
-        "- Requests and replies of clients take {}. CLIENT LIST shows how much each client takes "
-        "(qbuf, omem). Perhaps some clients do not read their replies.\n",
+        "- Client buffers use {}. CLIENT LIST shows the usage per client (qbuf, omem). "
+        "Some clients may not be reading their replies.\n",
         human_bytes(clients));
   }
-  if (report.empty()) report = "This node's memory has no problems.\n";
+  if (report.empty()) report = "No memory problems detected on this node.\n";
   context.reply.verbatim("txt", report);
 }
 
@@ -156,21 +156,21 @@ std::span<const CommandSpec> memory_subcommands() {
        .keys = key_at(2, kKeyRo),
        .data = usage,
        .group = "server",
-       .summary = "Returns how many bytes a key and its value take.",
+       .summary = "Returns the number of bytes used by a key and its value.",
        .since = "4.0.0",
        .complexity = "O(1)",
        .arguments = kUsageArguments,
-       .remark = "Never an estimate: `SAMPLES` makes no difference."},
+       .remark = "The result is exact, so `SAMPLES` has no effect."},
       {.name = "stats",
        .arity = 2,
        .flags = 0,
        .keys = {},
        .local = stats,
        .group = "server",
-       .summary = "Returns what this node's memory is used for.",
+       .summary = "Returns a breakdown of this node's memory usage.",
        .since = "4.0.0",
        .complexity = "O(1)",
-       .remark = "Without the fields of what does not exist here, as the replication backlog.",
+       .remark = "Omits fields that do not apply to RaftKV, such as the replication backlog.",
        .tips = "nondeterministic_output request_policy:all_shards response_policy:special"},
       {.name = "doctor",
        .arity = 2,
@@ -178,7 +178,7 @@ std::span<const CommandSpec> memory_subcommands() {
        .keys = {},
        .local = memory_doctor,
        .group = "server",
-       .summary = "Explains what is wrong with this node's memory.",
+       .summary = "Reports memory problems on this node, with advice.",
        .since = "4.0.0",
        .complexity = "O(1)",
        .tips = "nondeterministic_output request_policy:all_shards response_policy:special"},
@@ -188,9 +188,9 @@ std::span<const CommandSpec> memory_subcommands() {
        .keys = {},
        .local = malloc_stats,
        .group = "server",
-       .summary = "Returns what the memory allocator says of itself.",
+       .summary = "Returns the memory allocator's internal statistics.",
        .since = "4.0.0",
-       .complexity = "Depends on how much memory is allocated, could be slow",
+       .complexity = "Depends on the amount of allocated memory. Can be slow.",
        .tips = "nondeterministic_output request_policy:all_shards response_policy:special"},
       {.name = "purge",
        .arity = 2,
@@ -198,10 +198,11 @@ std::span<const CommandSpec> memory_subcommands() {
        .keys = {},
        .local = purge,
        .group = "server",
-       .summary = "Gives free memory back to the system.",
+       .summary = "Releases free memory to the operating system.",
        .since = "4.0.0",
-       .complexity = "Depends on how much memory is allocated, could be slow",
-       .remark = "Answers at once: it is done beside, so that nobody waits.",
+       .complexity = "Depends on the amount of allocated memory. Can be slow.",
+       .remark = "Returns immediately. Memory is released in the background, "
+                 "without blocking clients.",
        .tips = "request_policy:all_shards response_policy:all_succeeded"},
       {.name = "help",
        .arity = 2,

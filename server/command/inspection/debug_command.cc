@@ -142,16 +142,16 @@ struct DebugCommand {
 };
 constexpr std::string_view kSleep = "SLEEP";
 constexpr DebugCommand kDebugCommands[] = {
-    {"BLOCK", "<seconds>", "Blocks the main thread, as a deadlock would.", block},
-    {"ERROR", "<string>", "Answers with this error.", debug_error},
-    {"OBJECT", "<key>", "Tells how this node holds the value of a key.", describe_object},
-    {"PROTOCOL", "<type>", "Answers with a reply of this type.", show_protocol},
+    {"BLOCK", "<seconds>", "Blocks the main thread to simulate a deadlock.", block},
+    {"ERROR", "<string>", "Returns the specified error.", debug_error},
+    {"OBJECT", "<key>", "Shows how this node stores the value of a key.", describe_object},
+    {"PROTOCOL", "<type>", "Returns a sample reply of the specified type.", show_protocol},
     {"SET-ACTIVE-EXPIRE", "<0|1>",
-     "Sets whether this node, while it leads, deletes expired keys without waiting for a write.",
+     "Enables or disables background deletion of expired keys while this node is the leader.",
      set_active_expiry},
     {kSleep, "<seconds>",
-     "Delays all clients of this node. The node still leads or follows meanwhile.", nullptr},
-    {"SPIN", "<seconds>", "Keeps the main thread busy, as a long command would.", spin},
+     "Pauses all clients of this node. The node continues to participate in Raft.", nullptr},
+    {"SPIN", "<seconds>", "Keeps the main thread busy to simulate a slow command.", spin},
     {"HELP", "", "Prints this help.", help},
 };
 
@@ -208,11 +208,12 @@ std::span<const CommandSpec> debug_commands() {
        .group = "server",
        .summary = "A container for debugging commands.",
        .since = "1.0.0",
-       .complexity = "Depends on subcommand.",
+       .complexity = "Depends on the subcommand.",
        .arguments = kArguments,
-       .remark = "Only with `--enable_debug_command`. `SLEEP` stops the node's clients, not the "
-                 "node. Of the others there are `ERROR`, `OBJECT`, `PROTOCOL` and "
-                 "`SET-ACTIVE-EXPIRE`. `SPIN` and `BLOCK` occupy the main thread for some seconds.",
+       .remark = "Requires `--enable_debug_command`. `SLEEP` pauses the node's clients, "
+                 "not the node itself. `ERROR`, `OBJECT`, "
+                 "`PROTOCOL` and `SET-ACTIVE-EXPIRE` are also supported. "
+                 "`SPIN` and `BLOCK` occupy the main thread for the specified number of seconds.",
        .audited = true},
   };
   return kCommands;

@@ -12,7 +12,7 @@ void list_modules(LocalContext& context) {
 
 void load_module(LocalContext& context) {
   context.reply.error(
-      "ERR this server can load or unload no modules: those in MODULE LIST are built in");
+      "ERR modules cannot be loaded or unloaded; the modules shown by MODULE LIST are built in");
 }
 
 constexpr ArgDoc kLoadArguments[] = {
@@ -43,11 +43,11 @@ CommandSpec unsupported_module_spec(const char* name, int arity, const char* sin
           .keys = {},
           .local = load_module,
           .group = "server",
-          .summary = "Would change which modules are loaded.",
+          .summary = "Not supported. In Redis, loads or unloads a module.",
           .since = since,
           .complexity = "O(1)",
           .arguments = arguments,
-          .remark = "Always an error."};
+          .remark = "Always returns an error."};
 }
 
 }  // namespace
@@ -60,10 +60,10 @@ std::span<const CommandSpec> module_subcommands() {
        .keys = {},
        .local = list_modules,
        .group = "server",
-       .summary = "Lists the modules that are loaded.",
+       .summary = "Lists the loaded modules.",
        .since = "4.0.0",
        .complexity = "O(1)",
-       .remark = "They are built in, and have no path.",
+       .remark = "All modules are built in, so they have no path.",
        .tips = "nondeterministic_output_order"},
       unsupported_module_spec("load", -3, "4.0.0", kLoadArguments),
       unsupported_module_spec("loadex", -3, "7.0.0", kLoadexArguments),

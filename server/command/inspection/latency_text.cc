@@ -6,6 +6,7 @@
 #include <span>
 #include <vector>
 
+#include "base/plural.h"
 #include "server/command/args/args.h"
 
 namespace raftkv::server {
@@ -84,34 +85,34 @@ LatencyEventSummary summary_of(const LatencyMonitor::Event& event, uint64_t now_
 std::string slow_log_advice(const CommandTimingOptions& options) {
   const auto threshold_us = static_cast<int64_t>(options.latency_threshold_ms * 1000);
   if (options.slower_than_us >= 0 && options.slower_than_us <= threshold_us) {
-    return "SLOWLOG GET shows which commands took long, and who sent them.";
+    return "Use SLOWLOG GET to see which commands were slow and which clients sent them.";
   }
   return fmt::format(
-      "CONFIG SET slowlog-log-slower-than {} makes SLOWLOG GET show which commands take so long.",
+      "Run CONFIG SET slowlog-log-slower-than {} so "
+      "that these commands are recorded in the slow log, and then check SLOWLOG GET.",
       threshold_us);
 }
 
 std::vector<std::string> advice_for(std::string_view kind, const CommandTimingOptions& options) {
   if (kind == "command") {
-    return {
-        slow_log_advice(options),
-        "A command that reads or writes a whole large value takes long. Several smaller keys, or "
-        "commands for parts of the value, take less."};
+    return {slow_log_advice(options),
+            "Commands that read or write an entire large value are slow. "
+            "Split the value into smaller keys, or use commands that access only part of it."};
   }
   if (kind == "fast-command") {
     return {
-        "Commands that do little took long. The machine did not let this process run, or its "
-        "memory was swapped out. Look for other programs that need the processors, and for a "
-        "limit on this process or its virtual machine."};
+        "Commands that are normally fast were slow. The process was starved of CPU time, "
+        "or its memory was swapped out. Check for other CPU-intensive programs, "
+        "and for resource limits on this process or its virtual machine."};
   }
   if (kind == kSyncEvent) {
     return {
-        "Each write waits until a majority of the nodes have synced it to disk. Look for other "
-        "programs that write to this disk, and prefer a local disk that is good at syncs."};
+        "Each write waits until a majority of the nodes have synced it to disk. Check for other "
+        "programs that write to this disk, and prefer a local disk with low fsync latency."};
   }
   return {
-      "While the event loop is busy, all clients of this node wait. The events of commands tell "
-      "whether a command was the cause."};
+      "While the event loop is busy, all clients of this node wait. "
+      "Check the command and fast-command events to see whether a command was the cause."};
 }
 
 }  // namespace
@@ -140,24 +141,25 @@ std::string latency_report(const CommandTiming& timing, uint64_t now_s) {
   const LatencyMonitor::Events& events = timing.latency().events();
   const CommandTimingOptions& options = timing.options();
   if (events.empty() && options.latency_threshold_ms == 0) {
-    return "Latencies are not recorded. CONFIG SET latency-monitor-threshold MILLISECONDS turns "
-           "that on for everything that takes at least so long.\n";
+    return "Latency monitoring is disabled. Use CONFIG SET latency-monitor-threshold "
+           "MILLISECONDS to record events that take at least that long.\n";
   }
   if (events.empty()) {
-    return fmt::format("Nothing has taken {} ms or longer.\n", options.latency_threshold_ms);
+    return fmt::format("No latency spikes of {} ms or more have been recorded.\n",
+                       options.latency_threshold_ms);
   }
   std::string out;
   std::string advice;
   for (const auto& [kind, event] : events) {
     const LatencyEventSummary summary = summary_of(event, now_s);
     out += fmt::format(
-        "{}: {} times (average {} ms, mean deviation {} ms, one every {:.2f} s). The worst ever "
-        "took {} ms.\n",
-        kind, event.samples.size(), summary.average_ms, summary.deviation_ms, summary.interval_s,
-        event.worst_ms);
+        "{}: {} (average {} ms, mean deviation {} ms, one every {:.2f} s). "
+        "All-time maximum: {} ms.\n",
+        kind, plural(event.samples.size(), "latency spike"), summary.average_ms,
+        summary.deviation_ms, summary.interval_s, event.worst_ms);
     for (const std::string& line : advice_for(kind, options)) advice += "- " + line + "\n";
   }
-  return out + "\nWhat can be done:\n\n" + advice;
+  return out + "\nAdvice:\n\n" + advice;
 }
 
 std::optional<std::vector<double>> parse_percentiles(std::string_view text) {

@@ -58,7 +58,8 @@ constexpr ArgDoc kCountArguments[] = {
 
 constexpr CommandFlags kSlowlogFlags = kAdmin | kLoading | kStale;
 constexpr char kSlowlogRemark[] =
-    "Of this node. The time is that of the command itself, without the way through the log.";
+    "Each node has its own slow log. "
+    "Durations do not include the time spent committing a write to the Raft log.";
 
 }  // namespace
 
@@ -87,9 +88,9 @@ std::span<const CommandSpec> slowlog_subcommands() {
        .keys = {},
        .local = slowlog_get,
        .group = "server",
-       .summary = "Returns the latest slow commands.",
+       .summary = "Returns the most recent slow log entries.",
        .since = "2.2.12",
-       .complexity = "O(N) where N is the number of entries returned",
+       .complexity = "O(N), where N is the number of entries returned",
        .arguments = kCountArguments,
        .remark = kSlowlogRemark,
        .tips = "request_policy:all_nodes nondeterministic_output"},
@@ -99,7 +100,7 @@ std::span<const CommandSpec> slowlog_subcommands() {
        .keys = {},
        .local = slowlog_len,
        .group = "server",
-       .summary = "Counts the slow commands that are kept.",
+       .summary = "Returns the length of the slow log.",
        .since = "2.2.12",
        .complexity = "O(1)",
        .tips = "request_policy:all_nodes response_policy:agg_sum nondeterministic_output"},
@@ -109,9 +110,9 @@ std::span<const CommandSpec> slowlog_subcommands() {
        .keys = {},
        .local = slowlog_reset,
        .group = "server",
-       .summary = "Forgets the slow commands.",
+       .summary = "Clears the slow log.",
        .since = "2.2.12",
-       .complexity = "O(N) where N is the number of entries in the slowlog",
+       .complexity = "O(N), where N is the number of entries in the slow log",
        .tips = "request_policy:all_nodes response_policy:all_succeeded",
        .audited = true},
       {.name = "help",

@@ -8,12 +8,12 @@ namespace raftkv::server::json {
 namespace {
 
 std::string too_deep() {
-  return fmt::format("ERR recursion limit exceeded: a JSON document may have {} levels",
+  return fmt::format("ERR recursion limit exceeded: JSON nesting is limited to {} levels",
                      data::json::kDepthMax);
 }
 
 std::string too_large() {
-  return fmt::format("ERR a JSON document may have {} MiB of text; split it over several keys",
+  return fmt::format("ERR a JSON document cannot exceed {} MiB; split it across multiple keys",
                      data::json::kTextBytesMax >> 20);
 }
 
@@ -55,8 +55,8 @@ std::optional<Matches> select_or_reply(DataContext& context, std::span<const Seg
   auto matches = select(segments, document.root(), limit, context.pattern_results);
   if (!matches) {
     context.reply.error(
-        "ERR the path takes too many steps in this document; use fewer '..', '*' and filters, or "
-        "simpler patterns");
+        "ERR the path is too expensive to evaluate on this document; "
+        "use fewer '..' operators, wildcards and filters, or simplify any regular expressions");
   }
   return matches;
 }

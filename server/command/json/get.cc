@@ -12,7 +12,7 @@ namespace raftkv::server::json {
 namespace {
 
 constexpr auto kReplyBytesMax = static_cast<size_t>(kStringBytesMax);
-constexpr char kReplyTooLong[] = "ERR the reply would be longer than 512 MiB; select fewer values";
+constexpr char kReplyTooLong[] = "ERR the reply would exceed 512 MiB; select fewer values";
 
 struct GetCall {
   struct NamedPath {

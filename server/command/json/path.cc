@@ -80,7 +80,7 @@ class PathParser {
     return fmt::format(
         "ERR invalid path at byte {}: {}{}", at_, problem_,
         begins_newer_form(text_.substr(at_))
-            ? "; the operators, functions and literals of Redis 8.10 are not supported"
+            ? "; the operators, functions and literals added in Redis 8.10 are not supported"
             : "");
   }
 
@@ -108,7 +108,8 @@ class PathParser {
   template <typename Rule>
   bool nested(Rule rule) {
     if (++nesting_ > kPathNestingMax)
-      return fail(fmt::format("more than {} levels of filters and parentheses", kPathNestingMax));
+      return fail(fmt::format("filters and parentheses are nested more than {} levels deep",
+                              kPathNestingMax));
     const bool read = rule();
     --nesting_;
     return read;
@@ -145,7 +146,7 @@ class PathParser {
     if (at_ == begin) return fail("expected a name, '*' or '['");
     if (text_[at_ - 1] == '~') {  // since Redis 8.10 that is an operator
       --at_;
-      return fail("a name that ends with '~' needs quotes");
+      return fail("a name that ends with '~' must be quoted");
     }
     only.kind = Selector::Kind::kName;
     return data::json::append_quoted(only.name, text_.substr(begin, at_ - begin)) ||
@@ -165,7 +166,7 @@ class PathParser {
     if (!optional_integer(selector.start)) return false;
     if (!take_after_blanks(":")) {
       selector.kind = Selector::Kind::kIndex;
-      return selector.start || fail("expected a name in quotes, an index, a slice, '*' or '?'");
+      return selector.start || fail("expected a quoted name, an index, a slice, '*' or '?'");
     }
     selector.kind = Selector::Kind::kSlice;
     std::optional<int64_t> step;
@@ -183,7 +184,7 @@ class PathParser {
     int64_t value = 0;
     const auto [end, error] = std::from_chars(begin, text_.data() + text_.size(), value);
     if (error != std::errc() || (*digits == '0' && end != digits + 1))
-      return fail("expected an integer of 64 bits without leading zeros");
+      return fail("expected a 64-bit integer without leading zeros");
     at_ += static_cast<size_t>(end - begin);
     // No array is so long, and sums of these numbers can't overflow.
     constexpr int64_t kFar = int64_t{1} << 53;
@@ -199,7 +200,7 @@ class PathParser {
       const char c = text_[at_];
       if (c == '\\' && at_ + 1 < text_.size()) {
         const char escaped = text_[++at_];
-        if (escaped == '"' && quote != '"') return fail("a needless escape");
+        if (escaped == '"' && quote != '"') return fail("unnecessary escape sequence");
         if (escaped != '\'' || quote != '\'') text += '\\';
         text += escaped;
       } else if (c == '"' || static_cast<uint8_t>(c) < ' ') {
@@ -208,9 +209,9 @@ class PathParser {
         text += c;
       }
     }
-    if (at_ == text_.size()) return fail("the string has no closing quote");
+    if (at_ == text_.size()) return fail("unterminated string");
     ++at_;
-    return literal(text + '"', canonical, "the string has an invalid escape or is not UTF-8");
+    return literal(text + '"', canonical, "invalid escape sequence or invalid UTF-8 in string");
   }
 
   bool literal(std::string_view text, std::string& canonical, const char* problem) {
@@ -258,7 +259,7 @@ class PathParser {
       wrap(expression, kind);
       if (!operand(expression.operands.emplace_back())) return false;
       return std::ranges::all_of(expression.operands, &Expression::has_value) ||
-             fail("match() and search() can't be compared");
+             fail("match() and search() cannot be used in a comparison");
     }
     return true;
   }

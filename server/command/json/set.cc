@@ -24,7 +24,7 @@ SetIf read_set_options(ArgReader& in, bool may_have_condition) {
   while (in.more()) {
     if (may_have_condition && !condition && (condition = in.keyword(kSetConditions))) continue;
     if (in.option("FPHA"))
-      in.fail("ERR FPHA is not supported; without it, numbers keep their precision");
+      in.fail("ERR FPHA is not supported; omit it to store numbers at full precision");
     if (!in.option("FORMAT")) in.fail(kSyntaxError);
     const std::string_view format = in.word();
     if (format != "JSON" && format != "STRING") in.fail("ERR wrong format");

@@ -42,24 +42,29 @@ constexpr CommandSpec subscription_spec(const char* name, int arity, CommandFlag
           .group = "pubsub",
           .summary = summary,
           .since = since,
-          .complexity = "O(N) with N names",
+          .complexity = "O(N), where N is the number of channels or patterns",
           .arguments = arguments,
-          .remark = "In a transaction that is undone, it closes the connection."};
+          .remark =
+              "If this command is part of a transaction that is rolled back, "
+              "the connection is closed."};
 }
 
 constexpr CommandSpec publish_spec(const char* name, KeySpecs keys, const char* summary,
                                    const char* since, std::span<const ArgDoc> arguments) {
-  return {.name = name,
-          .arity = 3,
-          .flags = kPubsubBaseFlags | kFast,
-          .keys = keys,
-          .session = SessionOperation::kPublish,
-          .group = "pubsub",
-          .summary = summary,
-          .since = since,
-          .complexity = "O(N+M) with N listeners and M patterns",
-          .arguments = arguments,
-          .remark = "Reaches the subscribers of all nodes, and counts those of this one."};
+  return {
+      .name = name,
+      .arity = 3,
+      .flags = kPubsubBaseFlags | kFast,
+      .keys = keys,
+      .session = SessionOperation::kPublish,
+      .group = "pubsub",
+      .summary = summary,
+      .since = since,
+      .complexity = "O(N+M), where N is the number of subscribers and M is the number of patterns",
+      .arguments = arguments,
+      .remark =
+          "The message is delivered to subscribers on all nodes, "
+          "but the reply counts only the subscribers on this node."};
 }
 
 constexpr CommandSpec pubsub_subcommand_spec(const char* name, int arity, LocalHandler handler,
@@ -76,10 +81,10 @@ constexpr CommandSpec pubsub_subcommand_spec(const char* name, int arity, LocalH
           .since = since,
           .complexity = complexity,
           .arguments = arguments,
-          .remark = "Covers this node only."};
+          .remark = "Reports only the subscriptions on this node."};
 }
 
-constexpr char kPerChannelComplexity[] = "O(N) with N channels";
+constexpr char kPerChannelComplexity[] = "O(N), where N is the number of channels";
 constexpr CommandSpec kSubcommands[] = {
     pubsub_subcommand_spec("channels", -2, pubsub::channels,
                            "Lists the channels that have subscribers.", "2.8.0",
@@ -94,15 +99,16 @@ constexpr CommandSpec kSubcommands[] = {
      .since = "6.2.0",
      .complexity = "O(1)"},
     pubsub_subcommand_spec("numpat", 2, pubsub::numpat,
-                           "Returns how many patterns have subscribers.", "2.8.0", "O(1)"),
+                           "Returns the number of patterns that have subscribers.", "2.8.0",
+                           "O(1)"),
     pubsub_subcommand_spec("numsub", -2, pubsub::numsub,
-                           "Returns how many subscribers channels have.", "2.8.0",
+                           "Returns the subscriber count of each specified channel.", "2.8.0",
                            kPerChannelComplexity, kOptionalChannels),
     pubsub_subcommand_spec("shardchannels", -2, pubsub::shard_channels,
                            "Lists the shard channels that have subscribers.", "7.0.0",
                            kPerChannelComplexity, kOptionalPattern),
     pubsub_subcommand_spec("shardnumsub", -2, pubsub::shardnumsub,
-                           "Returns how many subscribers shard channels have.", "7.0.0",
+                           "Returns the subscriber count of each specified shard channel.", "7.0.0",
                            kPerChannelComplexity, kOptionalShardChannels),
 };
 
@@ -111,28 +117,27 @@ constexpr CommandSpec kSubcommands[] = {
 std::span<const CommandSpec> commands() {
   static constexpr CommandSpec kCommands[] = {
       subscription_spec("subscribe", -2, kSubscribesToChannels, {}, pubsub::subscribe,
-                        "Listens to channels.", "2.0.0", kChannels),
+                        "Subscribes to channels.", "2.0.0", kChannels),
       subscription_spec("unsubscribe", -1, 0, {}, pubsub::unsubscribe,
-                        "Listens to channels no more.", "2.0.0", kOptionalChannels),
+                        "Unsubscribes from channels.", "2.0.0", kOptionalChannels),
       subscription_spec("psubscribe", -2, kSubscribesToPatterns, {}, pubsub::psubscribe,
-                        "Listens to all channels whose names match a pattern.", "2.0.0", kPatterns),
+                        "Subscribes to all channels that match a pattern.", "2.0.0", kPatterns),
       subscription_spec("punsubscribe", -1, 0, {}, pubsub::punsubscribe,
-                        "Listens to patterns no more.", "2.0.0", kOptionalPatterns),
+                        "Unsubscribes from patterns.", "2.0.0", kOptionalPatterns),
       subscription_spec("ssubscribe", -2, kSubscribesToChannels, keys_from(1, kKeyNotKey),
-                        pubsub::ssubscribe, "Listens to shard channels.", "7.0.0", kShardChannels),
+                        pubsub::ssubscribe, "Subscribes to shard channels.", "7.0.0",
+                        kShardChannels),
       subscription_spec("sunsubscribe", -1, 0, keys_from(1, kKeyNotKey), pubsub::sunsubscribe,
-                        "Listens to shard channels no more.", "7.0.0", kOptionalShardChannels),
-      publish_spec("publish", {}, "Sends a message to all who listen to a channel.", "2.0.0",
-                   kPublishArguments),
-      publish_spec("spublish", one_key(kKeyNotKey),
-                   "Sends a message to all who listen to a shard channel.", "7.0.0",
-                   kSpublishArguments),
+                        "Unsubscribes from shard channels.", "7.0.0", kOptionalShardChannels),
+      publish_spec("publish", {}, "Publishes a message to a channel.", "2.0.0", kPublishArguments),
+      publish_spec("spublish", one_key(kKeyNotKey), "Publishes a message to a shard channel.",
+                   "7.0.0", kSpublishArguments),
       {.name = "pubsub",
        .arity = -2,
        .flags = 0,
        .keys = {},
        .group = "pubsub",
-       .summary = "Shows the subscribers.",
+       .summary = "A container for commands that inspect subscriptions.",
        .since = "2.8.0",
        .complexity = "Depends on the subcommand.",
        .subcommands = kSubcommands},

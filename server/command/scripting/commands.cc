@@ -36,8 +36,8 @@ constexpr ArgDoc kDebuggerArguments[] = {
 constexpr CommandFlags kScriptCallFlags = kNoScript | kStale | kSkipMonitor | kNoMandatoryKeys |
                                           kMovableKeys | kStateMachine | kRunsScript;
 constexpr char kRunsOnLeaderRemark[] =
-    "The leader runs a script that may write, and logs its writes. One that reaches "
-    "`--script_memory` or `--main_thread_busy_ms`, or is killed, has changed nothing.";
+    "Scripts that may write run on the leader, and their effects are replicated. If a script is "
+    "killed, or exceeds `--script_memory` or `--main_thread_busy_ms`, its writes are rolled back.";
 
 constexpr CommandSpec script_call_spec(const char* name, Scripting scripting, CommandFlags flags,
                                        uint32_t access, const char* summary, const char* since,
@@ -71,7 +71,7 @@ void script_debug(LocalContext& context) {
   if (!same_word(mode, "yes") && !same_word(mode, "sync")) {
     return context.reply.error("ERR Use SCRIPT DEBUG YES/SYNC/NO");
   }
-  context.reply.error("ERR RaftKV has no debugger for scripts; use redis.log() or MONITOR");
+  context.reply.error("ERR the script debugger is not supported; use redis.log() or MONITOR");
 }
 
 constexpr CommandSpec kScriptSubcommands[] = {
@@ -81,19 +81,19 @@ constexpr CommandSpec kScriptSubcommands[] = {
      .keys = {},
      .local = script_debug,
      .group = "scripting",
-     .summary = "Turns the debugger for scripts off.",
+     .summary = "Turns script debugging off.",
      .since = "3.2.0",
      .complexity = "O(1)",
      .arguments = kDebuggerArguments,
-     .remark = "There is no debugger: `YES` and `SYNC` are refused."},
+     .remark = "RaftKV has no script debugger, so `YES` and `SYNC` are refused."},
     {.name = "exists",
      .arity = -3,
      .flags = kNoScript | kStateMachine,
      .keys = {},
      .group = "scripting",
-     .summary = "Returns which scripts the server knows.",
+     .summary = "Checks whether scripts are in the script cache.",
      .since = "2.6.0",
-     .complexity = "O(N) with N scripts asked for",
+     .complexity = "O(N), where N is the number of scripts to check",
      .arguments = kSha1Arguments,
      .tips = "request_policy:all_shards response_policy:agg_logical_and"},
     {.name = "flush",
@@ -102,9 +102,9 @@ constexpr CommandSpec kScriptSubcommands[] = {
      .keys = {},
      .scripting = Scripting::kFlushScripts,
      .group = "scripting",
-     .summary = "Forgets all scripts.",
+     .summary = "Empties the script cache.",
      .since = "2.6.0",
-     .complexity = "O(N) with N scripts",
+     .complexity = "O(N), where N is the number of cached scripts",
      .arguments = kFlushArguments,
      .tips = "request_policy:all_nodes response_policy:all_succeeded",
      .validate = validate_flush_mode},
@@ -123,21 +123,22 @@ constexpr CommandSpec kScriptSubcommands[] = {
      .keys = {},
      .local = [](LocalContext& context) { kill_script(context, /*function=*/false); },
      .group = "scripting",
-     .summary = "Stops the script that runs, whatever it has written.",
+     .summary = "Stops the running script, even if it has performed writes.",
      .since = "2.6.0",
      .complexity = "O(1)",
-     .remark = "To be sent to the leader. A script that is stopped has changed nothing.",
+     .remark = "Send this command to the leader. The script's writes are rolled back.",
      .tips = "request_policy:all_shards response_policy:one_succeeded"},
     {.name = "load",
      .arity = 3,
      .flags = kNoScript | kStale | kStateMachine | kHiddenWrite | kRunsScript,
      .keys = {},
      .group = "scripting",
-     .summary = "Keeps a script for EVALSHA.",
+     .summary = "Adds a script to the script cache for use with EVALSHA.",
      .since = "2.6.0",
-     .complexity = "O(N) with N bytes",
+     .complexity = "O(N), where N is the size of the script in bytes",
      .arguments = kScriptArguments,
-     .remark = "All nodes keep it, also over restarts, until SCRIPT FLUSH.",
+     .remark = "The script is stored on all nodes and survives restarts. "
+               "It remains cached until you run `SCRIPT FLUSH`.",
      .tips = "request_policy:all_nodes response_policy:all_succeeded"},
     {.name = "show",
      .arity = 3,
@@ -145,11 +146,11 @@ constexpr CommandSpec kScriptSubcommands[] = {
      .keys = {},
      .scripting = Scripting::kShowScript,
      .group = "scripting",
-     .summary = "Returns the source of a script.",
+     .summary = "Returns the source code of a cached script.",
      .since = "8.0.0",
-     .complexity = "O(N) with N bytes",
+     .complexity = "O(N), where N is the size of the script in bytes",
      .arguments = kShowArguments,
-     .remark = "A command of Valkey."},
+     .remark = "A Valkey command."},
 };
 
 }  // namespace
@@ -171,22 +172,22 @@ std::span<const CommandSpec> scripting_commands() {
       script_call_spec("eval", Scripting::kRunSource, 0, kAnyAccess, "Runs a Lua script.", "2.6.0",
                        kEvalArguments),
       script_call_spec("evalsha", Scripting::kRunBySha, 0, kAnyAccess,
-                       "Runs a Lua script that the server knows.", "2.6.0", kEvalShaArguments),
+                       "Runs a cached Lua script by its SHA1 digest.", "2.6.0", kEvalShaArguments),
       script_call_spec("eval_ro", Scripting::kRunSource, kReadonly, kReadAccess,
-                       "Runs a Lua script that may not write.", "7.0.0", kEvalArguments),
+                       "Runs a read-only Lua script.", "7.0.0", kEvalArguments),
       script_call_spec("evalsha_ro", Scripting::kRunBySha, kReadonly, kReadAccess,
-                       "Runs a Lua script that the server knows and that may not write.", "7.0.0",
+                       "Runs a cached, read-only Lua script by its SHA1 digest.", "7.0.0",
                        kEvalShaArguments),
       script_call_spec("fcall", Scripting::kCallFunction, 0, kAnyAccess, "Calls a function.",
                        "7.0.0", kFcallArguments),
       script_call_spec("fcall_ro", Scripting::kCallFunction, kReadonly, kReadAccess,
-                       "Calls a function that may not write.", "7.0.0", kFcallArguments),
+                       "Calls a read-only function.", "7.0.0", kFcallArguments),
       {.name = "function",
        .arity = -2,
        .flags = 0,
        .keys = {},
        .group = "scripting",
-       .summary = "A container for commands about libraries of functions.",
+       .summary = "A container for commands that manage function libraries.",
        .since = "7.0.0",
        .complexity = "Depends on the subcommand.",
        .subcommands = function_subcommands()},
@@ -195,7 +196,7 @@ std::span<const CommandSpec> scripting_commands() {
        .flags = 0,
        .keys = {},
        .group = "scripting",
-       .summary = "A container for commands about Lua scripts.",
+       .summary = "A container for commands that manage Lua scripts.",
        .since = "2.6.0",
        .complexity = "Depends on the subcommand.",
        .subcommands = kScriptSubcommands},

@@ -40,7 +40,7 @@ constexpr KeySpec kSource = key_at(1, kKeyRo | kKeyAccess);
 constexpr KeySpec kPatternKeys = key_found_by(sort::unknown_key_index, kKeyRo | kKeyAccess);
 
 constexpr char kComplexity[] =
-    "O(N*log(N)) with N elements, and a lookup for each value that BY and GET name";
+    "O(N log N), where N is the number of elements, plus one lookup per BY or GET value";
 
 bool sort_only_reads(Args args) {
   return !has_any_word(args.subspan(2), {"STORE"});
@@ -61,8 +61,10 @@ std::span<const CommandSpec> commands() {
        .since = "1.0.0",
        .complexity = kComplexity,
        .arguments = kSortArguments,
-       .remark = "`ALPHA` compares bytes. Several `GET`s may return 16 million values together, "
-                 "copies of 128 MiB, and store 512 MiB.",
+       .remark = "`ALPHA` compares strings byte by byte. "
+                 "A call with multiple `GET` options can produce at most 16 million values. "
+                 "The values fetched by `GET` are limited to 128 MiB in a reply, "
+                 "or 512 MiB with `STORE`.",
        .reads_any_key = sort::option_with_pattern,
        .error_with_shards = sort::error_with_shards},
       {.name = "sort_ro",

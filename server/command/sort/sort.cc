@@ -33,11 +33,12 @@ constexpr char kStoredResultTooLong[] = "ERR SORT would store more than 512 MiB"
 // The bytes that GET may copy into a reply. While the reply grows, it takes up to three times as
 // much memory.
 constexpr uint64_t kCopiedBytesMax = uint64_t{128} << 20;
-constexpr char kTooLongReply[] = "ERR SORT would return more than 128 MiB of copies";
+constexpr char kTooLongReply[] = "ERR SORT would copy more than 128 MiB into the reply";
 // The limit on the total bytes of the key names that BY or GET patterns make from the elements.
 // Without it, a 1 MB pattern and a million elements would keep all replicas busy for minutes.
 constexpr uint64_t kNameBytesMax = uint64_t{2} << 30;
-constexpr char kPatternNamesTooLong[] = "ERR SORT would look for too many long names";
+constexpr char kPatternNamesTooLong[] =
+    "ERR SORT patterns would expand to more than 2 GiB of key names";
 constexpr char kNotNumbers[] = "ERR One or more scores can't be converted into double";
 
 using Elements = std::vector<std::string_view>;

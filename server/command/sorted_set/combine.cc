@@ -132,7 +132,7 @@ CombineCall read_combine_call(ArgReader& in, DataContext& context, Operation ope
   }
   const Args names = in.words(keys);
   if (repeats_too_often(std::vector(names.begin(), names.end()))) {
-    in.fail("ERR a call can combine the same set 16 times at most");
+    in.fail("ERR the same set cannot be specified more than 16 times");
   }
   CombineCall call{.operation = operation, .sources = {}};
   for (size_t i = 0; i < names.size() && !in.failed(); ++i) {

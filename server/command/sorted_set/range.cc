@@ -85,7 +85,8 @@ IndexRange ranks_of(const Query& query, const SortedSet& set) {
 bool is_reproducible_or_reply(DataContext& context, RangeBy by, const SortedSet& set) {
   if (!context.clock.imported || by != RangeBy::kMember || set.size() == 0) return true;
   if (set.at(0).score() == set.at(set.size() - 1).score()) return true;
-  context.reply.error("ERR a range of members is unspecified if the scores differ");
+  context.reply.error(
+      "ERR cannot replay this write: a lexicographical range is undefined when scores differ");
   return false;
 }
 

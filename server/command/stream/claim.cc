@@ -49,7 +49,8 @@ Claim read_claim(ArgReader& in, const DataContext& context) {
   ClaimOptions& options = claim.options;
   options = read_min_idle_time(in, context, "ERR Invalid min-idle-time argument for XCLAIM");
   for (; const auto id = parse_id(in.peek()); in.word()) claim.ids.push_back(*id);
-  if (repeats_too_often(claim.ids)) in.fail("ERR XCLAIM can claim the same entry 16 times at most");
+  if (repeats_too_often(claim.ids))
+    in.fail("ERR the same entry cannot be specified more than 16 times");
   while (in.more()) {
     if (in.option("IDLE", 1)) {
       const int64_t idle = in.integer("ERR Invalid IDLE option argument for XCLAIM");

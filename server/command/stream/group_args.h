@@ -29,7 +29,7 @@ std::string no_group_for_key(std::string_view key, std::string_view name);
 bool consumer_name_or_reply(DataContext& context, const FoundGroup& found,
                             std::string_view consumer);
 inline constexpr char kConsumerNameCollision[] =
-    "ERR this name can't be told from another one here; choose a different one";
+    "ERR this name has a hash collision with an existing name; choose a different name";
 
 // Records that the consumer has tried to get entries, and returns its number. Creates it if it does
 // not exist.

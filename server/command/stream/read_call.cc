@@ -32,10 +32,10 @@ void read_streams(ArgReader& in, ReadCall& call) {
   call.ids = in.words(in.left());
   if (call.claim_idle_ms &&
       std::set(call.keys.begin(), call.keys.end()).size() != call.keys.size()) {
-    in.fail("ERR a call with CLAIM can read each stream only once");
+    in.fail("ERR with CLAIM, each stream can be specified only once");
   }
   if (repeats_too_often(std::vector(call.keys.begin(), call.keys.end()))) {
-    in.fail("ERR a call can read the same stream 16 times at most");
+    in.fail("ERR the same stream cannot be specified more than 16 times");
   }
 }
 

@@ -101,7 +101,8 @@ void delete_entries(DataContext& context, const DeletionArgs& deletion,
   std::vector<StreamGroups::Group> groups;
   if (deletion.references != ReferencePolicy::kKeep) groups = groups_of(*stream);
   if (groups.size() * ids.size() > kLookupsMax) {
-    return context.reply.error("ERR the number of IDs times that of the groups is above 10000000");
+    return context.reply.error(
+        "ERR the number of IDs multiplied by the number of consumer groups exceeds 10000000");
   }
   const uint64_t size = stream->size();
   context.reply.array(ids.size());

@@ -14,7 +14,7 @@ namespace raftkv::server::stream {
 // RepeatedValues has the same limit, but looks at the finished reply. That is too late for a write.
 class RepeatedBytesBudget {
  public:
-  static constexpr char kError[] = "ERR the reply would have more than 32 MB of repeated values";
+  static constexpr char kError[] = "ERR reply would contain more than 32 MB of repeated values";
 
   // Counts an entry that the call asks for again. If the entry does not exist, only its ID counts.
   void add_entry(const data::Stream::Iterator& entry) {

@@ -154,7 +154,10 @@ struct CommandTable::Impl {
       full_names.emplace_back(spec.name);
       all.push_back(&spec);
       const auto subcommands = std::span(specs).subspan(id + 1, spec.subcommands.size());
-      for (CommandSpec& subcommand : subcommands) subcommand.container = &spec;
+      for (CommandSpec& subcommand : subcommands) {
+        subcommand.container = &spec;
+        subcommand.internal |= spec.internal;
+      }
       spec.subcommands = subcommands;
     }
   }
@@ -313,8 +316,8 @@ std::span<const CommandSpec> CommandTable::by_id() const {
 
 std::string needs_upgrade_error(const CommandSpec& spec, uint32_t cluster_version) {
   return fmt::format(
-      "ERR '{}'{} needs a newer cluster version than {}; when all nodes run the new release, run "
-      "raftkv-cli upgrade finish",
+      "ERR '{}'{} requires a cluster version newer than {}; "
+      "once all nodes are running the new release, run 'raftkv-cli upgrade finish'",
       CommandTable::instance().full_name(spec),
       spec.cluster_version > cluster_version ? "" : " with these arguments", cluster_version);
 }

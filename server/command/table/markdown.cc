@@ -6,11 +6,13 @@
 #include <map>
 
 #include "server/command/core/describe.h"
+#include "server/command/core/subcommand_text.h"
 
 namespace raftkv::server {
 namespace {
 
-// The order of the chapters. Families that are not named here come last.
+// The order of the chapters. Families that are not named here follow, and the internal commands
+// come last.
 constexpr std::string_view kFamilies[] = {
     "string",       "hash",       "list",        "set",    "sorted-set", "stream",
     "geo",          "bitmap",     "hyperloglog", "json",   "bloom",      "generic",
@@ -21,8 +23,17 @@ constexpr std::string_view kPreface =
     "\n"
     "Generated from the command table by `raftkv-server --print_commands_md`; do not edit.\n"
     "\n"
-    "*Arity* counts the command's own name; a negative number means at least that many. *Since* is "
-    "the version of Redis that has the command. *Remarks* tell what differs from Redis.\n";
+    "*Arity* is the number of arguments, including the command name; -N means at least N. "
+    "*Since* is the Redis version that introduced the command, unless noted otherwise. "
+    "*Remarks* describe differences from Redis.\n";
+
+constexpr std::string_view kRaftIntroduction = "These commands are specific to RaftKV.\n\n";
+
+constexpr std::string_view kInternalIntroduction =
+    "These commands are used only by `raftkv-cli` and in the Raft log. "
+    "They may change in any release, and applications must not call them; "
+    "see [stability.md](stability.md). They are listed here because they appear in ACL rules. "
+    "`COMMAND DOCS` reports them with the `syscmd` flag.\n\n";
 
 // Text for a cell of a table, which can't contain a plain '|' or a line's end.
 std::string escape_table_cell(std::string_view text) {
@@ -50,36 +61,57 @@ std::string upper_name(const NamedCommand& command) {
   return name;
 }
 
-std::string since(const CommandSpec& spec) {
-  if (spec.cluster_version == 1) return spec.since;
-  return fmt::format("{}, [cluster version](../operating/upgrades.md) {}", spec.since,
-                     spec.cluster_version);
+bool is_raftkv_command(const NamedCommand& command) {
+  return command.full_name().starts_with("raft.");
+}
+
+// Redis documents the syntax of its own commands, so only RaftKV's public ones show arguments.
+std::string syntax(const NamedCommand& command) {
+  std::string text = upper_name(command);
+  const bool internal = (command.parent ? command.parent : command.spec)->internal;
+  if (is_raftkv_command(command) && !internal) append_arguments(text, command.spec->arguments);
+  return escape_table_cell(text);
+}
+
+std::string since(const NamedCommand& command) {
+  const CommandSpec& spec = *command.spec;
+  const bool ours = is_raftkv_command(command);
+  if (spec.cluster_version == 1) return ours ? "RaftKV 1.0" : spec.since;
+  const std::string version =
+      fmt::format("[cluster version](../operating/upgrades.md) {}", spec.cluster_version);
+  return ours ? version : fmt::format("{}, {}", spec.since, version);
 }
 
 std::string command_table_row(const NamedCommand& command) {
   const CommandSpec& spec = *command.spec;
-  return fmt::format("| `{}` | {} | {} | {} | {} | {} | {} |\n", upper_name(command), spec.arity,
+  return fmt::format("| `{}` | {} | {} | {} | {} | {} | {} |\n", syntax(command), spec.arity,
                      escape_table_cell(fmt::format("{}", fmt::join(flag_names(spec), " "))),
                      escape_table_cell(spec.summary), escape_table_cell(spec.complexity),
-                     since(spec), escape_table_cell(spec.remark));
+                     since(command), escape_table_cell(spec.remark));
 }
 
-std::string family_markdown(std::string_view family, const std::vector<NamedCommand>& commands) {
-  std::string text = fmt::format("\n## {}\n\n", title_of(family));
+std::string chapter_markdown(std::string_view title, std::string_view introduction,
+                             const std::vector<NamedCommand>& commands) {
+  std::string text = fmt::format("\n## {}\n\n{}", title, introduction);
   text += "| Command | Arity | Flags | Summary | Complexity | Since | Remarks |\n";
   text += "|---|---|---|---|---|---|---|\n";
   for (const NamedCommand& command : commands) text += command_table_row(command);
   return text;
 }
 
+std::string family_markdown(std::string_view family, const std::vector<NamedCommand>& commands) {
+  return chapter_markdown(title_of(family), family == "raft" ? kRaftIntroduction : "", commands);
+}
+
 }  // namespace
 
 std::string commands_markdown(const CommandTable& table) {
   std::map<std::string_view, std::vector<NamedCommand>> families;
+  std::vector<NamedCommand> internal;
   for (const CommandSpec* spec : table.all()) {
-    std::vector<NamedCommand>& family = families[spec->group];
-    family.push_back({nullptr, spec});
-    for (const CommandSpec& subcommand : spec->subcommands) family.push_back({spec, &subcommand});
+    std::vector<NamedCommand>& chapter = spec->internal ? internal : families[spec->group];
+    chapter.push_back({nullptr, spec});
+    for (const CommandSpec& subcommand : spec->subcommands) chapter.push_back({spec, &subcommand});
   }
   std::string text(kPreface);
   for (const std::string_view name : kFamilies) {
@@ -89,7 +121,7 @@ std::string commands_markdown(const CommandTable& table) {
     families.erase(found);
   }
   for (const auto& [name, commands] : families) text += family_markdown(name, commands);
-  return text;
+  return text + chapter_markdown("Internal commands", kInternalIntroduction, internal);
 }
 
 }  // namespace raftkv::server

@@ -13,7 +13,7 @@ namespace {
 
 constexpr size_t kSequenceArgIndex = 2;
 constexpr size_t kAckArgIndex = 3;
-constexpr char kSessionSyntax[] = "ERR the session must be a number, as RAFT.SESSION OPEN gave it";
+constexpr char kSessionSyntax[] = "ERR session ID must be a number returned by RAFT.SESSION OPEN";
 
 std::optional<uint64_t> parse_positive_number(std::string_view text) {
   const std::optional<int64_t> value = parse_integer(text);
@@ -39,7 +39,7 @@ size_t once_wrapped_at(Args args) {
 // --- admission ------------------------------------------------------------------------------
 
 std::string validate_wrapped(Args inner) {
-  if (inner.empty()) return "ERR RAFT.ONCE carries no command: add one after the numbers";
+  if (inner.empty()) return "ERR RAFT.ONCE requires a command to execute";
   const CommandSpec* spec = CommandTable::instance().resolve(inner);
   // Detect a nested RAFT.ONCE before calling admission_error(), which would recurse into this
   // function once per level of nesting.
@@ -52,27 +52,29 @@ std::string validate_wrapped(Args inner) {
   }
   const char* why = nullptr;
   if (nested) {
-    why = "it can't be nested, nor carry commands about sessions, scripts or common settings";
+    why =
+        "nested calls are not allowed, nor are commands that manage sessions, "
+        "scripts or cluster-wide settings";
   } else if (!spec->is_write() && !script) {
-    why = "it carries only writes; a command that changes nothing can be repeated without it";
+    why = "only writes are allowed; other commands are safe to retry without RAFT.ONCE";
   } else if (spec->flags & (kBlocking | kNoMulti)) {
-    why = "it can't carry a command that may wait, or that is not allowed in a transaction";
+    why = "blocking commands and commands that cannot run in a transaction are not allowed";
   }
   if (why == nullptr) return {};
-  return fmt::format("ERR RAFT.ONCE refuses '{}': {}", lower_word(inner[0]), why);
+  return fmt::format("ERR RAFT.ONCE cannot execute '{}': {}", lower_word(inner[0]), why);
 }
 
 std::string validate_once(Args args) {
   if (!parse_positive_number(args[1])) return kSessionSyntax;
   const std::optional<uint64_t> sequence = parse_positive_number(args[kSequenceArgIndex]);
-  if (!sequence) return "ERR the sequence number of RAFT.ONCE must be a number from 1";
+  if (!sequence) return "ERR RAFT.ONCE sequence number must be a positive integer";
   if (has_ack(args)) {
     const auto lowest = args.size() > kAckArgIndex + 1
                             ? parse_positive_number(args[kAckArgIndex + 1])
                             : std::nullopt;
-    if (!lowest) return "ERR ACK of RAFT.ONCE takes a number from 1";
+    if (!lowest) return "ERR RAFT.ONCE ACK must be a positive integer";
     if (*lowest > *sequence) {
-      return "ERR ACK of RAFT.ONCE must not be above the command's own sequence number";
+      return "ERR RAFT.ONCE ACK must not be greater than the command's sequence number";
     }
   }
   return validate_wrapped(args.subspan(std::min(once_wrapped_at(args), args.size())));
@@ -83,7 +85,7 @@ std::string validate_session_open(Args args) {
   if (args.size() != 4 || !same_word(args[2], "TTL")) return kSyntaxError;
   const std::optional<uint64_t> ttl = parse_positive_number(args[3]);
   if (ttl && *ttl <= kSessionTtlMaxS) return {};
-  return fmt::format("ERR TTL takes a number of seconds from 1 to {}", kSessionTtlMaxS);
+  return fmt::format("ERR TTL must be between 1 and {} seconds", kSessionTtlMaxS);
 }
 
 std::string validate_session_close(Args args) {
@@ -123,12 +125,11 @@ constexpr CommandSpec kSessionSubcommands[] = {
      .group = "raft",
      .summary = "Opens a session for RAFT.ONCE and returns its ID.",
      .since = kOnceSinceVersion,
-     .complexity = "O(log N) with N sessions",
+     .complexity = "O(log N), where N is the number of sessions",
      .arguments = kOpenArguments,
-     .remark =
-         "RaftKV's own. TTL: seconds without use, by the log's clock, after which the session "
-         "is gone; without it `--session_ttl_s` of the leader. `MAXSESSIONS` if "
-         "`--sessions_max` are open, or take `--sessions_bytes_max`.",
+     .remark = "The session expires after `TTL` seconds of inactivity, measured by the log clock. "
+               "`TTL` defaults to the leader's `--session_ttl_s` setting. Returns `MAXSESSIONS` "
+               "if the `--sessions_max` or `--sessions_bytes_max` limit has been reached.",
      .validate = validate_session_open},
     {.name = "close",
      .arity = 3,
@@ -136,11 +137,11 @@ constexpr CommandSpec kSessionSubcommands[] = {
      .keys = {},
      .operation = StateOperation::kCloseSession,
      .group = "raft",
-     .summary = "Ends a session, and forgets the replies that were kept for it.",
+     .summary = "Closes a session and discards its stored replies.",
      .since = kOnceSinceVersion,
-     .complexity = "O(N) with N replies kept",
+     .complexity = "O(N), where N is the number of stored replies",
      .arguments = kCloseArguments,
-     .remark = "RaftKV's own. 1 if the session was open, else 0.",
+     .remark = "Returns 1 if the session was open, and 0 otherwise.",
      .validate = validate_session_close},
     {.name = "list",
      .arity = -2,
@@ -150,9 +151,9 @@ constexpr CommandSpec kSessionSubcommands[] = {
      .group = "raft",
      .summary = "Lists the open sessions, ordered by ID.",
      .since = kOnceSinceVersion,
-     .complexity = "O(N) with N sessions listed",
+     .complexity = "O(N), where N is the number of sessions listed",
      .arguments = kSessionListArguments,
-     .remark = "RaftKV's own. At most 1000; FROM goes on at a number.",
+     .remark = "Returns at most 1000 sessions. Use `FROM` to continue from a session ID.",
      .tips = "nondeterministic_output",
      .validate = validate_session_list},
     {.name = "help",
@@ -175,26 +176,28 @@ std::span<const CommandSpec> once_commands() {
        .flags = 0,
        .keys = {},
        .group = "raft",
-       .summary = "A container for commands about sessions of RAFT.ONCE.",
+       .summary = "A container for commands that manage RAFT.ONCE sessions.",
        .since = kOnceSinceVersion,
-       .complexity = "Depends on subcommand.",
-       .subcommands = kSessionSubcommands,
-       .remark = "RaftKV's own."},
+       .complexity = "Depends on the subcommand.",
+       .subcommands = kSessionSubcommands},
       {.name = "raft.once",
        .arity = -4,
        .flags = kWrite | kDenyOom | kNoScript | kMovableKeys | kSkipSlowlog | kStateMachine,
        .keys = {},
        .group = "raft",
-       .summary = "Executes a write once, however often it is sent; a retry gets the first reply.",
+       .summary = "Executes a write at most once. A retry returns the original reply.",
        .since = kOnceSinceVersion,
-       .complexity = "That of the command, and O(log N) with N sessions and replies kept.",
+       .complexity = "Same as the wrapped command, plus O(log N), "
+                     "where N is the total number of sessions and stored replies",
        .arguments = kOnceArguments,
        .remark =
-           "RaftKV's own. Sequence numbers are the client's, from 1, a number for each write, "
-           "about in order. ACK: the lowest number that may still be sent again. "
-           "`NOSESSION`: the session is gone, and with it the knowledge of what was executed "
-           "in it. `REPLYGONE`: executed, but the reply is no longer kept. `ACKED`: below "
-           "what ACK said. `SEQGAPS`: too many numbers left out.",
+           "The client numbers its writes, starting at 1, and sends them roughly in order. "
+           "`ACK` is the lowest sequence number that the client may still retry. "
+           "A `NOSESSION` error means that the session no longer exists, "
+           "so the outcome of its writes is unknown. "
+           "`REPLYGONE` means that the write was executed, but its reply is no longer stored. "
+           "`ACKED` means that the sequence number is lower than an earlier `ACK`. "
+           "`SEQGAPS` means that too many sequence numbers were skipped.",
        .validate = validate_once,
        .wrapped_at = once_wrapped_at},
   };

@@ -62,7 +62,7 @@ class Chart {
       parts.push(svg("path", { class: `series ${kind}`, d: pieces.map((piece) => path(piece, x, y)).join("") }));
     }
     if (lines.every((line) => line.length === 0)) {
-      parts.push(svg("text", { class: "empty", x: width / 2, y: y(top / 4), "text-anchor": "middle" }, "nothing to measure"));
+      parts.push(svg("text", { class: "empty", x: width / 2, y: y(top / 4), "text-anchor": "middle" }, "no data"));
     }
     const at = this.find(samples, moment);
     parts.push(...times(width, span, moment, x));
@@ -148,7 +148,7 @@ const changes = (samples, x, width) => {
     const middle = Math.min(width - WORD_PX / 2, Math.max(1.5 * WORD_PX, at));
     if (middle > taken - WORD_PX) continue;
     taken = middle;
-    parts.push(svg("text", { x: middle, y: TOP - 6, "text-anchor": "middle" }, `n${leader} leads`));
+    parts.push(svg("text", { x: middle, y: TOP - 6, "text-anchor": "middle" }, `n${leader} elected`));
   }
   return parts;
 };

@@ -81,7 +81,7 @@ const charts = [
   ),
   new Chart("Fsync latency, slowest disk", [{ name: "p99", of: (s) => measured(s.sync_p99_us) }], duration, 1000),
   new Chart(
-    "Log entries behind, slowest follower",
+    "Lag in log entries, slowest follower",
     [{ name: "", of: (s) => (s.leader === 0 ? null : s.behind) }],
     count,
     10,
@@ -153,12 +153,12 @@ const memberRow = (member) => {
   const label = `n${member.id}`;
   name.append(member.page && member.id !== status.self ? link(member.page, label) : label);
   const leads = member.id === status.leader;
-  name.append(element("span", leads ? "role leads" : "role", leads ? "leads" : member.role));
+  name.append(element("span", leads ? "role leads" : "role", leads ? "leader" : member.role));
   const address = element("td", "address", member.address);
   address.title = member.address;
   row.append(name, address);
   if (!member.answers) {
-    const why = element("td", "trouble", `silent for ${since(member.silent_s)}${member.error ? `: ${member.error}` : ""}`);
+    const why = element("td", "trouble", `unresponsive for ${since(member.silent_s)}${member.error ? `: ${member.error}` : ""}`);
     why.colSpan = 8;
     row.append(why);
   } else {
@@ -167,9 +167,9 @@ const memberRow = (member) => {
       cell("keys", member.keys, count, "keys"),
       cell("clients", member.clients, count),
       cell("errors/s", member.errors, count, member.errors > 0 ? "bad" : ""),
-      cell("behind", member.behind, count),
+      cell("lag", member.behind, count),
       cell("free disk", member.free_bytes, bytes),
-      cell("up for", member.uptime_s, since),
+      cell("uptime", member.uptime_s, since),
       cell("release", member.release, String),
     );
   }
@@ -186,10 +186,10 @@ const shardRow = (shard) => {
   slots.append(element("small", "", shard.ranges.replaceAll(",", ", ")));
   slots.title = shard.ranges;
   const nodes = element("span", "nodes", "");
-  if (shard.answers === false) nodes.append(element("span", "bad", `silent for ${since(shard.silent_s)}`));
+  if (shard.answers === false) nodes.append(element("span", "bad", `unresponsive for ${since(shard.silent_s)}`));
   for (const node of shard.nodes) {
     const state = { failed: " is down", loading: " is loading" }[node.health];
-    const label = `n${node.id}${state ?? (node.id === shard.leader && shard.answers ? " leads" : "")}`;
+    const label = `n${node.id}${state ?? (node.id === shard.leader && shard.answers ? " (leader)" : "")}`;
     const made = node.page ? link(node.page, label) : element("span", "", label);
     if (state) made.classList.add("bad");
     made.title = node.address;
@@ -198,7 +198,7 @@ const shardRow = (shard) => {
   row.append(name, slots);
   if (shard.severity) {
     const limit = shard.memory_max_bytes > 0 ? ` of ${bytes(shard.memory_max_bytes)}` : "";
-    const load = `${count(shard.keys)} keys, ${bytes(shard.memory_bytes)}${limit}, ${count(shard.commands)} commands/s`;
+    const load = `${count(shard.keys)} key${shard.keys === 1 ? "" : "s"}, ${bytes(shard.memory_bytes)}${limit}, ${count(shard.commands)} commands/s`;
     row.append(element("span", "load", load));
   }
   row.append(nodes);
@@ -271,11 +271,11 @@ const show = (hasNews) => {
   const shard = status.shard ? `, shard ${status.shard}` : "";
   document.title = `${status.findings[0].severity === "good" ? "" : "⚠ "}RaftKV ${status.cluster_name}${shard} n${status.self}`;
   $("cluster").textContent = (status.cluster_name && `cluster ${status.cluster_name}`) + shard;
-  $("cluster").title = status.cluster_id;
-  $("self").textContent = `seen by n${status.self} at ${clock(status.time_ms)}`;
+  $("cluster").title = status.shard_id;
+  $("self").textContent = `reported by n${status.self} at ${clock(status.time_ms)}`;
   $("backup").textContent = status.backup_age_s === null ? "no backup yet" : `last backup ${since(status.backup_age_s)} ago`;
-  if (status.backup_window_s !== undefined) $("backup").append(`, reaches back ${since(status.backup_window_s)}`);
-  if (status.backup_gaps) $("backup").append(status.backup_gaps === 1 ? " with a gap" : ` with ${status.backup_gaps} gaps`);
+  if (status.backup_window_s !== undefined) $("backup").append(`, oldest restore point ${since(status.backup_window_s)} ago`);
+  if (status.backup_gaps) $("backup").append(status.backup_gaps === 1 ? ", 1 gap" : `, ${status.backup_gaps} gaps`);
   $("backup").title = status.backup_verified_age_s === null ? "never verified" : `verified ${since(status.backup_verified_age_s)} ago`;
   $("shards-card").hidden = !status.shards?.length;
   $("shards").replaceChildren(...(status.shards ?? []).map(shardRow));
@@ -291,8 +291,8 @@ const showTimeout = () => {
   const others = (status?.members ?? []).filter((member) => pages.has(member.id) && member.id !== status.self);
   say(
     "error",
-    `${status ? `n${status.self}` : "The node"} has not answered for ${silent} s.`,
-    others.length > 0 ? "Open the page of another node: " : "This page continues by itself once the node answers.",
+    `${status ? `n${status.self}` : "The node"} has not responded for ${silent} s.`,
+    others.length > 0 ? "Open another node's status page: " : "This page will update when the node responds.",
   );
   for (const member of others) $("advice").append(link(pages.get(member.id), `n${member.id}`), " ");
   drawCharts();
@@ -300,7 +300,7 @@ const showTimeout = () => {
 
 const showRefusal = (why) => {
   answered = Date.now();
-  say("error", `${status ? `n${status.self}` : "The node"} refuses to answer this page: ${why}`, "Load the page again.");
+  say("error", `${status ? `n${status.self}` : "The node"} denied access to this page: ${why}`, "Reload the page.");
   drawCharts();
 };
 

@@ -84,10 +84,10 @@ void SnapshotChannel::members_changed() {
     if (each.sender == nullptr) continue;
     const Member* const member = registry_.reachable_member(each.to);
     if (member == nullptr) {
-      each.sender->stop(fmt::format("node {} is not a member any more", each.to));
+      each.sender->stop(fmt::format("node {} is no longer a member", each.to));
     } else if (member->peer_host != each.sender->peer().peer_host ||
                member->peer_port != each.sender->peer().peer_port) {
-      each.sender->stop(fmt::format("node {} has moved", each.to));
+      each.sender->stop(fmt::format("the address of node {} has changed", each.to));
     }
   }
 }
@@ -143,9 +143,9 @@ std::vector<SnapshotProgress> SnapshotChannel::progress() const {
 
 Result<std::unique_ptr<SnapshotReceiver>> SnapshotChannel::accept(FrameStream& stream,
                                                                   uint64_t from) {
-  if (stopping_) return std::unexpected(std::string("this node stops"));
+  if (stopping_) return std::unexpected(std::string("this node is shutting down"));
   if (receivers_ >= kReceiversMax) {
-    return std::unexpected(std::string("too many connections for snapshots"));
+    return std::unexpected(std::string("too many snapshot connections"));
   }
   stream.set_payload_bytes_max(
       std::max(options_.snapshots.chunk_bytes_max + 8, kSnapshotMetaBytesMax + 16));
@@ -154,12 +154,13 @@ Result<std::unique_ptr<SnapshotReceiver>> SnapshotChannel::accept(FrameStream& s
 }
 
 void SnapshotChannel::offered(SnapshotReceiver& receiver) {
-  if (!options_.snapshots.offered || stopping_) return receiver.refuse("it takes no snapshots now");
+  if (!options_.snapshots.offered || stopping_)
+    return receiver.refuse("not accepting snapshots right now");
   const bool same_sender = current_ != nullptr && current_->from() == receiver.from();
   if (installing_) {
     if (installing_->from != receiver.from() || installing_->offer != receiver.offer()) {
       return receiver.refuse(
-          fmt::format("it is installing a snapshot of node {}", installing_->from));
+          fmt::format("already installing a snapshot from node {}", installing_->from));
     }
     // The sender of the snapshot that is being installed has reconnected. Its new connection waits
     // for the result.
@@ -169,7 +170,7 @@ void SnapshotChannel::offered(SnapshotReceiver& receiver) {
   }
   if (current_ != nullptr && !same_sender) {
     return receiver.refuse(
-        fmt::format("it is receiving a snapshot from node {}", current_->from()));
+        fmt::format("already receiving a snapshot from node {}", current_->from()));
   }
   if (same_sender) current_->replace();
   current_ = &receiver;
@@ -194,7 +195,7 @@ void SnapshotChannel::complete(SnapshotReceiver& receiver, std::unique_ptr<Snaps
   RAFTKV_CHECK(!installing_ && current_ == &receiver,
                "only the current receiver completes, and only once");
   installing_ = {.from = receiver.from(), .offer = receiver.offer()};
-  LOG(INFO) << "the snapshot of peer " << receiver.from() << " is here";
+  LOG(INFO) << "received the snapshot from peer " << receiver.from();
   // The receiver may be gone when the host answers.
   options_.snapshots.received(receiver.from(), installing_->offer, std::move(sink),
                               [alive = alive_](SnapshotResult result) {
@@ -206,11 +207,11 @@ void SnapshotChannel::installed(const SnapshotResult& result) {
   if (stopping_) return;
   RAFTKV_CHECK(installing_, "the result of a snapshot was said twice");
   if (result) {
-    LOG(INFO) << "the snapshot of peer " << installing_->from << " is installed at index "
+    LOG(INFO) << "installed the snapshot from peer " << installing_->from << " at index "
               << *result;
   } else {
-    LOG(WARNING) << "the snapshot of peer " << installing_->from
-                 << " is not installed: " << result.error();
+    LOG(WARNING) << "could not install the snapshot from peer " << installing_->from << ": "
+                 << result.error();
   }
   installing_.reset();
   if (current_ != nullptr) current_->conclude(result);
@@ -238,7 +239,7 @@ void SnapshotChannel::stop(std::function<void()> stopped) {
   stopping_ = true;
   stopped_ = std::move(stopped);
   std::erase_if(outgoing_, [](const Outgoing& each) { return each.sender == nullptr; });
-  for (Outgoing& each : outgoing_) each.sender->stop("this node stops");
+  for (Outgoing& each : outgoing_) each.sender->stop("this node is shutting down");
   if (current_ != nullptr) current_->replace();
   stop_if_idle();
 }

@@ -52,8 +52,7 @@ std::expected<void, int> write_at(int fd, std::string_view bytes, uint64_t offse
 }
 
 std::string read_error(const std::string& path, int error) {
-  return fmt::format("{}: {}", path,
-                     error == 0 ? "the file is shorter than it was" : reason(error));
+  return fmt::format("{}: {}", path, error == 0 ? "unexpected end of file" : reason(error));
 }
 
 // A running XXH3-64.
@@ -224,8 +223,8 @@ void FileSnapshotSink::State::finish() {
     fd.close();
     ::unlink(path.c_str());
     error = fmt::format(
-        "the {} bytes received do not match the offered checksum: they were damaged on a "
-        "disk or on the way, and are thrown away",
+        "snapshot checksum mismatch: "
+        "discarded {} bytes that were corrupted on disk or in transit",
         length);
     return;
   }

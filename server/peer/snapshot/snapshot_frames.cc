@@ -19,9 +19,9 @@ Result<SnapshotOffer> decode_offer(std::string_view payload) {
   WireReader in(payload);
   const uint64_t checksum = in.fixed64("the checksum");
   const uint64_t size = in.fixed64("the size");
-  if (in.failed()) return fault("a snapshot's offer is cut off");
-  if (size == 0) return fault("an empty snapshot is offered");
-  if (in.rest().size() > kSnapshotMetaBytesMax) return fault("a snapshot's meta is too long");
+  if (in.failed()) return fault("the snapshot offer is truncated");
+  if (size == 0) return fault("the offered snapshot is empty");
+  if (in.rest().size() > kSnapshotMetaBytesMax) return fault("the snapshot metadata is too long");
   return SnapshotOffer{.checksum = checksum, .size = size, .meta = std::string(in.rest())};
 }
 
@@ -37,9 +37,10 @@ Result<SnapshotAccept> decode_accept(std::string_view payload) {
   const uint64_t window = in.fixed64("the window");
   const uint64_t chunk = in.fixed64("the size of a chunk");
   if (in.failed() || !in.rest().empty()) {
-    return fault("the answer to an offer has a wrong length");
+    return fault("the response to the snapshot offer has an invalid length");
   }
-  if (window == 0 || chunk == 0) return fault("the answer to an offer has no room for bytes");
+  if (window == 0 || chunk == 0)
+    return fault("the response to the snapshot offer specifies a window size or chunk size of 0");
   return SnapshotAccept{.offset = offset, .window = window, .chunk_bytes_max = chunk};
 }
 
@@ -51,7 +52,7 @@ void encode_chunk(uint64_t offset, std::string_view bytes, std::string& out) {
 Result<SnapshotChunk> decode_chunk(std::string_view payload) {
   WireReader in(payload);
   const uint64_t offset = in.fixed64("the offset");
-  if (in.failed() || in.rest().empty()) return fault("a chunk of a snapshot without bytes");
+  if (in.failed() || in.rest().empty()) return fault("received an empty snapshot chunk");
   return SnapshotChunk{.offset = offset, .bytes = in.rest()};
 }
 
@@ -62,7 +63,8 @@ void encode_ack(uint64_t offset, std::string& out) {
 Result<uint64_t> decode_ack(std::string_view payload) {
   WireReader in(payload);
   const uint64_t offset = in.fixed64("the offset");
-  if (in.failed() || !in.rest().empty()) return fault("an acknowledgement has a wrong length");
+  if (in.failed() || !in.rest().empty())
+    return fault("the snapshot acknowledgement has an invalid length");
   return offset;
 }
 
@@ -75,9 +77,9 @@ void encode_result(const SnapshotResult& result, std::string& out) {
 Result<SnapshotResult> decode_result(std::string_view payload) {
   WireReader in(payload);
   const uint64_t index = in.fixed64("the index");
-  if (in.failed()) return fault("the result of a snapshot is cut off");
+  if (in.failed()) return fault("the snapshot result message is truncated");
   if (index != 0) return SnapshotResult(index);
-  return SnapshotResult(std::unexpected("the receiver says: " + printable(in.rest())));
+  return SnapshotResult(std::unexpected("the receiver reported: " + printable(in.rest())));
 }
 
 }  // namespace raftkv::server

@@ -36,7 +36,7 @@ Result<> SnapshotReceiver::on_frame(const Frame& frame) {
   if (frame.type == FrameType::kChunk && state_ == State::kReceiving) {
     return on_chunk(frame.payload);
   }
-  return fault(fmt::format("a frame of type {} and {} bytes out of place",
+  return fault(fmt::format("unexpected frame of type {} (length {})",
                            static_cast<unsigned>(frame.type), frame.payload.size()));
 }
 
@@ -46,7 +46,7 @@ Result<> SnapshotReceiver::on_offer(std::string_view payload) {
   offer_ = std::move(*offer);
   state_ = State::kOffered;
   if (offer_.size > options_.snapshots.size_max) {
-    refuse(fmt::format("a snapshot of {} bytes, more than the {} allowed", offer_.size,
+    refuse(fmt::format("snapshot of {} bytes exceeds the limit of {} bytes", offer_.size,
                        options_.snapshots.size_max));
     return {};
   }
@@ -56,7 +56,7 @@ Result<> SnapshotReceiver::on_offer(std::string_view payload) {
 
 void SnapshotReceiver::refuse(const std::string& reason) {
   stream_.send(FrameType::kRefusal, printable(reason));
-  stream_.close_after_sending("refused: " + reason);
+  stream_.close_after_sending("rejected: " + reason);
   release_sink(true);
 }
 
@@ -64,7 +64,7 @@ void SnapshotReceiver::start(std::unique_ptr<SnapshotSink> sink) {
   sink_ = std::move(sink);
   state_ = State::kOpening;
   sink_->open([this](Result<uint64_t> offset) {
-    if (!offset) return fail("the snapshot can't be written: " + offset.error().text);
+    if (!offset) return fail("could not write the snapshot: " + offset.error().text);
     on_sink_opened(*offset);
   });
 }
@@ -92,11 +92,12 @@ Result<> SnapshotReceiver::on_chunk(std::string_view payload) {
   const auto chunk = decode_chunk(payload);
   if (!chunk) return fault(chunk.error().text);
   if (chunk->offset != received_ || chunk->bytes.size() > offer_.size - received_) {
-    return fault(fmt::format("a chunk of {} bytes at {}, where byte {} of {} was due",
-                             chunk->bytes.size(), chunk->offset, received_, offer_.size));
+    return fault(
+        fmt::format("unexpected snapshot chunk (length {}, offset {}); expected offset {} of {}",
+                    chunk->bytes.size(), chunk->offset, received_, offer_.size));
   }
   if (received_ - written_ + chunk->bytes.size() > options_.snapshots.window_bytes) {
-    return fault("it sent more than the window allows");
+    return fault("the sender exceeded the flow control window");
   }
   received_ += chunk->bytes.size();
   since_ms_ = uv_now(loop_);
@@ -107,7 +108,7 @@ Result<> SnapshotReceiver::on_chunk(std::string_view payload) {
 
 void SnapshotReceiver::write_next() {
   sink_->append(chunks_.front(), [this](Result<> done) {
-    if (!done) return fail("the snapshot can't be written: " + done.error().text);
+    if (!done) return fail("could not write the snapshot: " + done.error().text);
     written();
   });
 }
@@ -143,7 +144,7 @@ void SnapshotReceiver::conclude(const SnapshotResult& result) {
   std::string payload;
   encode_result(result, payload);
   stream_.send(FrameType::kResult, payload);
-  stream_.close_after_sending(result ? "the snapshot is installed" : result.error().text);
+  stream_.close_after_sending(result ? "snapshot installed" : result.error().text);
   release_sink(false);
 }
 
@@ -154,7 +155,7 @@ void SnapshotReceiver::fail(const std::string& reason) {
 }
 
 void SnapshotReceiver::replace() {
-  stream_.close("replaced by a newer connection of the same peer");
+  stream_.close("replaced by a newer connection from the same peer");
   release_sink(true);
 }
 
@@ -170,7 +171,8 @@ void SnapshotReceiver::check() {
   const uint64_t waited_ms = uv_now(loop_) - since_ms_;
   switch (state_) {
     case State::kAwaitingOffer:
-      if (waited_ms >= options_.handshake_timeout_ms) stream_.close("no offer in time");
+      if (waited_ms >= options_.handshake_timeout_ms)
+        stream_.close("timed out waiting for the snapshot offer");
       return;
     case State::kReceiving:
       if (waited_ms >= options_.snapshots.stall_max_ms) {
@@ -178,7 +180,7 @@ void SnapshotReceiver::check() {
       }
       return;
     case State::kOver:
-      if (waited_ms >= options_.handshake_timeout_ms) stream_.close("it did not take the result");
+      if (waited_ms >= options_.handshake_timeout_ms) stream_.close("timed out sending the result");
       return;
     case State::kOffered:
     case State::kOpening:

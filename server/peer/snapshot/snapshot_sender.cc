@@ -101,7 +101,7 @@ Result<> SnapshotSender::on_frame(const Frame& frame) {
   last_activity_ms_ = uv_now(shared_.loop);
   if (frame.type == FrameType::kRefusal && state_ == State::kOffering) {
     // Does not retry, because the same offer would be refused again.
-    conclude(fault("it refuses: " + printable(frame.payload)));
+    conclude(fault("rejected by the peer: " + printable(frame.payload)));
     return {};
   }
   const bool talking = state_ == State::kOffering || state_ == State::kSending;
@@ -118,15 +118,15 @@ Result<> SnapshotSender::on_frame(const Frame& frame) {
     conclude(std::move(*result));
     return {};
   }
-  return fault(
-      fmt::format("it sent a frame of type {} out of place", static_cast<unsigned>(frame.type)));
+  return fault(fmt::format("unexpected frame of type {}", static_cast<unsigned>(frame.type)));
 }
 
 Result<> SnapshotSender::on_accept_frame(std::string_view payload) {
   const auto accept = decode_accept(payload);
   if (!accept) return fault(accept.error().text);
   if (accept->offset > size()) {
-    return fault(fmt::format("it wants byte {} of {}", accept->offset, size()));
+    return fault(fmt::format("the peer requested offset {}, but the snapshot size is {}",
+                             accept->offset, size()));
   }
   const SnapshotOptions& limits = shared_.options.snapshots;
   window_ = std::min<uint64_t>(accept->window, limits.window_bytes);
@@ -150,7 +150,7 @@ Result<> SnapshotSender::acknowledged(std::string_view payload) {
   const auto offset = decode_ack(payload);
   if (!offset) return fault(offset.error().text);
   if (*offset < acknowledged_ || *offset > next_offset_) {
-    return fault(fmt::format("it acknowledged byte {}, which was not sent", *offset));
+    return fault(fmt::format("the peer acknowledged unexpected offset {}", *offset));
   }
   if (*offset > acknowledged_) progress_ms_ = uv_now(shared_.loop);
   acknowledged_ = *offset;
@@ -176,7 +176,7 @@ void SnapshotSender::pump() {
   source_->read(next_offset_, bytes, [self = self_, bytes](Result<std::string> chunk) {
     if (*self == nullptr) return;
     if (chunk && chunk->size() != bytes) {
-      chunk = fault(fmt::format("{} bytes came for {}", chunk->size(), bytes));
+      chunk = fault(fmt::format("read {} of {} bytes", chunk->size(), bytes));
     }
     (*self)->send_chunk(std::move(chunk));
   });
@@ -185,7 +185,7 @@ void SnapshotSender::pump() {
 void SnapshotSender::send_chunk(Result<std::string> bytes) {
   reading_ = false;
   if (state_ == State::kEnding) return;
-  if (!bytes) return conclude(fault("the snapshot can't be read: " + bytes.error().text));
+  if (!bytes) return conclude(fault("could not read the snapshot: " + bytes.error().text));
   if (state_ == State::kSending && connection_number_of_read_ == connection_number_) {
     stream_->send_encoded(FrameType::kChunk, kChunkHeadBytes + bytes->size(),
                           [&](std::string& out) { encode_chunk(next_offset_, *bytes, out); });
@@ -211,7 +211,7 @@ void SnapshotSender::tick() {
     last_activity_ms_ = now_ms;
   }
   if (now_ms - last_activity_ms_ >= shared_.options.silence_max_ms) {
-    return disconnect(fmt::format("it has not answered for {} ms", now_ms - last_activity_ms_));
+    return disconnect(fmt::format("no response for {} ms", now_ms - last_activity_ms_));
   }
   // No new ping is queued while bytes are unsent, because the receiver could not answer it yet.
   if (stream_->unsent_bytes() != 0) return stream_->flush();
@@ -249,8 +249,8 @@ void SnapshotSender::on_connection_lost(const std::string& reason) {
   if (silent_ms >= shared_.options.snapshots.give_up_ms) {
     return conclude(fault(fmt::format("no progress for {} ms: {}", silent_ms, reason)));
   }
-  LOG(WARNING) << name() << ": the snapshot's connection is lost at byte " << acknowledged_
-               << " of " << size() << ": " << reason << "; dialling again";
+  LOG(WARNING) << name() << ": snapshot connection lost at byte " << acknowledged_ << " of "
+               << size() << ": " << reason << "; reconnecting";
   set_timer(delay_ms_);
   delay_ms_ = std::min(std::max<uint64_t>(1, delay_ms_) * 2, shared_.options.reconnect_max_ms);
 }
@@ -258,14 +258,14 @@ void SnapshotSender::on_connection_lost(const std::string& reason) {
 void SnapshotSender::conclude(SnapshotResult result) {
   if (result_) return;
   if (result) {
-    LOG(INFO) << name() << ": the snapshot is installed at index " << *result;
+    LOG(INFO) << name() << ": snapshot installed at index " << *result;
   } else {
-    LOG(WARNING) << name() << ": the snapshot is not installed: " << result.error();
+    LOG(WARNING) << name() << ": snapshot transfer failed: " << result.error();
   }
   result_ = std::move(result);
   state_ = State::kEnding;
   shared_.dialer.cancel(dial_);
-  if (stream_ != nullptr) stream_->close("the transfer is over");
+  if (stream_ != nullptr) stream_->close("the transfer has ended");
   for (uv_timer_t* timer : {&timer_, &pace_timer_}) {
     uv_close(reinterpret_cast<uv_handle_t*>(timer), [](uv_handle_t* handle) {
       auto& self = *static_cast<SnapshotSender*>(handle->data);

@@ -35,14 +35,14 @@ Result<> Inbound::on_frame(const Frame& frame) {
     stream_.flush();
     return {};
   }
-  return fault(fmt::format("a frame of type {} and {} bytes out of place",
+  return fault(fmt::format("unexpected frame of type {} (length {})",
                            static_cast<unsigned>(frame.type), frame.payload.size()));
 }
 
 Result<> Inbound::on_handshake_frame(const Frame& frame) {
   if (frame.type == FrameType::kHello && !handshake_) return challenge(frame.payload);
   if (frame.type != FrameType::kProof || !handshake_)
-    return fault("it did not begin with a hello and its proof");
+    return fault("protocol error: expected a hello message followed by authentication");
   const auto hello = handshake_->check(frame.payload);
   if (hello) return admit(*hello);
   refuse_without_reason(hello.error().text);
@@ -58,15 +58,16 @@ Result<> Inbound::challenge(std::string_view hello) {
 
 Result<> Inbound::admit(const Hello& hello) {
   if (options_.tls == PeerTls::kRequire && !stream_.has_tls()) {
-    refuse(peer_refusal(fmt::format("node {} requires TLS, and node {} dials without",
-                                    registry_.self_id(), hello.node_id),
-                        fmt::format("give node {} --peer_tls=require or prefer", hello.node_id)));
+    refuse(peer_refusal(
+        fmt::format("node {} requires TLS, but node {} connected without TLS", registry_.self_id(),
+                    hello.node_id),
+        fmt::format("set --peer_tls to 'require' or 'prefer' on node {}", hello.node_id)));
     return {};
   }
-  // Its messages name their deployment, which the replica checks.
+  // Its messages carry the cluster ID, which the replica checks.
   if (hello.purpose == Purpose::kShard && options_.on_shard_link) return hand_over_to_shard();
   if (const PeerError other =
-          cluster_name_mismatch(hello, options_.cluster_name, registry_.cluster_id())) {
+          cluster_name_mismatch(hello, options_.cluster_name, registry_.shard_id())) {
     refuse(other);
     return {};
   }
@@ -109,9 +110,9 @@ Result<> Inbound::hand_over(const Hello& hello) {
   }
   welcome(hello);
   if (stream_.is_closing()) return {};
-  if (stream_.unsent_bytes() != 0) return fault("it does not take the welcome");
+  if (stream_.unsent_bytes() != 0) return fault("could not send the handshake response");
   served_ = true;
-  owner_.proxy(stream_.hand_over("it carries clients now"), {hello.node_id, hello.run});
+  owner_.proxy(stream_.hand_over("switched to proxying clients"), {hello.node_id, hello.run});
   return {};
 }
 
@@ -119,9 +120,9 @@ Result<> Inbound::hand_over_to_shard() {
   stream_.send(FrameType::kWelcome, handshake_->welcome({.purpose = Purpose::kShard}));
   stream_.flush();
   if (stream_.is_closing()) return {};
-  if (stream_.unsent_bytes() != 0) return fault("it does not take the welcome");
+  if (stream_.unsent_bytes() != 0) return fault("could not send the handshake response");
   served_ = true;
-  options_.on_shard_link(stream_.hand_over("it carries messages of another shard now"));
+  options_.on_shard_link(stream_.hand_over("switched to cross-shard messages"));
   return {};
 }
 
@@ -131,7 +132,7 @@ void Inbound::answer(std::string_view join_request) {
   served_ = true;
   stream_.send(FrameType::kWelcome, handshake_->welcome({.purpose = Purpose::kJoinRequest,
                                                          .join_request = *std::move(answer)}));
-  stream_.close_after_sending("its join request is answered");
+  stream_.close_after_sending("join request completed");
 }
 
 void Inbound::refuse(const PeerError& reason) {
@@ -153,14 +154,14 @@ void Inbound::check_silence() {
   const uint64_t now = uv_now(loop_);
   if (!is_established()) {
     if (now - opened_ms_ >= options_.handshake_timeout_ms) {
-      stream_.close("no handshake in time");
+      stream_.close("handshake timed out");
     }
     return;
   }
   // The dialler pings once per interval, so a connection that is silent for that plus
   // silence_max_ms is dead.
   if (now - stream_.received_ms() >= options_.ping_interval_ms + options_.silence_max_ms) {
-    return stream_.close(fmt::format("silent for {} ms", now - stream_.received_ms()));
+    return stream_.close(fmt::format("no data received for {} ms", now - stream_.received_ms()));
   }
   if (snapshot_ != nullptr) snapshot_->check();
 }

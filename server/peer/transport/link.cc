@@ -39,7 +39,7 @@ void Link::stop(std::function<void()> stopped) {
   stopped_ = std::move(stopped);
   state_ = State::kStopped;
   dialer_.cancel(dial_);
-  if (stream_ != nullptr) stream_->close("this node stops");
+  if (stream_ != nullptr) stream_->close("this node is shutting down");
   close_timer();
 }
 
@@ -48,7 +48,7 @@ void Link::drain(std::function<void()> stopped) {
   stopped_ = std::move(stopped);
   state_ = State::kDraining;
   set_timer(options_.drain_ms);
-  stream_->close_after_sending("it is not a member at this address any more");
+  stream_->close_after_sending("the peer is no longer a member at this address");
 }
 
 void Link::close_timer() {
@@ -82,7 +82,7 @@ void Link::timer_fired() {
     case State::kEstablished:
       return ping();
     case State::kDraining:
-      return stream_->close("it did not take what was queued");
+      return stream_->close("timed out sending queued messages");
     case State::kDialling:
     case State::kClosing:
     case State::kStopped:
@@ -124,8 +124,7 @@ void Link::dialled(const Dialer::Outcome& result) {
 Result<> Link::on_frame(const Frame& frame) {
   if (frame.type == FrameType::kRaft) return callbacks_.on_message(welcome_, frame.payload);
   if (frame.type == FrameType::kPong) return pong(frame.payload);
-  return fault(
-      fmt::format("it sent a frame of type {} out of place", static_cast<unsigned>(frame.type)));
+  return fault(fmt::format("unexpected frame of type {}", static_cast<unsigned>(frame.type)));
 }
 
 // Sends a ping once per interval. The reply proves that the other process is alive. A missing reply
@@ -141,7 +140,7 @@ void Link::ping() {
       ping_since_ms_ = now_ms;
     }
     if (now_ms - ping_since_ms_ >= options_.silence_max_ms) {
-      drop(fmt::format("it has not answered for {} ms", now_ms - ping_since_ms_));
+      drop(fmt::format("no response for {} ms", now_ms - ping_since_ms_));
     }
     return;
   }
@@ -156,9 +155,9 @@ void Link::ping() {
 }
 
 Result<> Link::pong(std::string_view payload) {
-  if (payload.size() != kPingBytes) return fault("it sent a pong of a wrong length");
+  if (payload.size() != kPingBytes) return fault("received a pong with an invalid length");
   const auto number = load_fixed<uint64_t>(payload.data());
-  if (number != ping_number_ || number == 0) return fault("it sent a pong that answers no ping");
+  if (number != ping_number_ || number == 0) return fault("received an unsolicited pong");
   ping_number_ = 0;
   registry_.on_pong(welcome_);
   const uint64_t sample_us = std::max<uint64_t>(1, (uv_hrtime() - ping_sent_ns_) / 1000);
@@ -177,8 +176,8 @@ void Link::send(const raft::Message& message, FrameStream* return_path) {
   if (stream.unsent_bytes() >= options_.queue_bytes_max) {
     ++dropped_messages_;
     if (drop_log_throttle_.should_log("queue", now_ms)) {
-      LOG(WARNING) << name() << ": messages are dropped, " << stream.unsent_bytes()
-                   << " bytes wait to be sent" << drop_log_throttle_.suffix();
+      LOG(WARNING) << name() << ": dropping messages because the send queue is full ("
+                   << stream.unsent_bytes() << " bytes)" << drop_log_throttle_.suffix();
     }
     return;
   }
@@ -188,8 +187,8 @@ void Link::send(const raft::Message& message, FrameStream* return_path) {
   if (fits) return;
   ++dropped_messages_;
   if (drop_log_throttle_.should_log("size", now_ms)) {
-    LOG(ERROR) << name() << ": a message is dropped, it is longer than the "
-               << options_.frame_bytes_max << " bytes of a frame" << drop_log_throttle_.suffix();
+    LOG(ERROR) << name() << ": dropped a message that exceeds the frame size limit of "
+               << options_.frame_bytes_max << " bytes" << drop_log_throttle_.suffix();
   }
 }
 
@@ -200,7 +199,7 @@ void Link::flush() {
 void Link::revalidate() {
   if (!connected()) return;
   const auto verdict = registry_.validate_welcome(welcome_, peer_.id);
-  if (!verdict) drop("we refuse it now: " + verdict.error().message());
+  if (!verdict) drop("this node no longer accepts the peer: " + verdict.error().message());
 }
 
 void Link::redial_soon() {
@@ -238,7 +237,7 @@ void Link::on_connection_lost(PeerError error) {
   if (stood) delay_ms_ = options_.reconnect_min_ms;
   if (last_error_.is_refusal()) delay_ms_ = options_.reconnect_max_ms;
   if (failures_.should_log(reason, uv_now(loop_))) {
-    LOG(WARNING) << name() << ": " << reason << "; dialling again" << failures_.suffix();
+    LOG(WARNING) << name() << ": " << reason << "; reconnecting" << failures_.suffix();
   }
   wait_before_dialling();
 }

@@ -33,7 +33,7 @@ PeerRegistry::Options registry_options(const PeerOptions& options) {
   }
   self.id = options.self_id;
   std::random_device random;
-  return {.cluster_id = options.cluster_id,
+  return {.shard_id = options.shard_id,
           .incarnation = options.incarnation,
           .self = std::move(self),
           .joining = options.joining,
@@ -78,7 +78,7 @@ Result<> PeerTransport::Impl::start() {
   for (const std::string* host : {&options_.self.client_host, &options_.self.peer_host}) {
     if (host->size() > kHostBytesMax) {
       return std::unexpected(
-          fmt::format("the host name {} is too long: at most {} bytes", *host, kHostBytesMax));
+          fmt::format("the host name {} is too long (maximum {} bytes)", *host, kHostBytesMax));
     }
   }
   const ListenRequest request{.host = options_.listen_host,
@@ -121,7 +121,7 @@ void PeerTransport::Impl::stop(std::function<void()> done) {
     if (contact.earlier != nullptr) contact.earlier->stop([this] { on_handle_closed(); });
   }
   for (auto& link : retired_) link->stop([this] { on_handle_closed(); });
-  for (auto& [connection, owned] : inbound_) connection->close("this node stops");
+  for (auto& [connection, owned] : inbound_) connection->close("this node is shutting down");
   snapshots_.stop([this] { on_handle_closed(); });
   dialer_.stop([this] { on_handle_closed(); });
 }
@@ -139,7 +139,8 @@ void PeerTransport::Impl::on_handle_closed() {
 void PeerTransport::Impl::accept(int status) {
   if (status != 0) {
     if (refusals_.should_log("accept", uv_now(loop_))) {
-      LOG(WARNING) << "can't accept a peer: " << uv_strerror(status) << refusals_.suffix();
+      LOG(WARNING) << "could not accept a peer connection: " << uv_strerror(status)
+                   << refusals_.suffix();
     }
     return;
   }
@@ -149,7 +150,7 @@ void PeerTransport::Impl::accept(int status) {
   connection.accept(listener_);
   unauthenticated_.push(connection, connection.source());
   if (unauthenticated_.size() > kUnauthenticatedMax) {
-    unauthenticated_.pop().close("too many connections without a handshake");
+    unauthenticated_.pop().close("too many unauthenticated connections");
   }
 }
 
@@ -181,15 +182,15 @@ std::expected<Dialer::Request, PeerError> PeerTransport::Impl::proxy_request(uin
   const auto lock = lock_if_any(options_.lock);
   const auto contact = contacts_.find(to);
   if (stopping_ || contact == contacts_.end())
-    return std::unexpected(peer_failure("there is no link to it"));
+    return std::unexpected(peer_failure("no connection to that node"));
   const Link& link = contact->second.in_use();
   if (!link.connected()) {
     return std::unexpected(link.last_error() ? link.last_error()
-                                             : peer_failure("the link to it is down"));
+                                             : peer_failure("the connection to that node is down"));
   }
   const sockaddr_storage address = link.remote_end();
   if (address.ss_family == AF_UNSPEC)
-    return std::unexpected(peer_failure("the link to it has just broken"));
+    return std::unexpected(peer_failure("the connection to that node was just lost"));
   return Dialer::Request{.peer_id = to,
                          .purpose = Purpose::kClient,
                          .host = numeric_host(address),

@@ -51,7 +51,7 @@ void PeerTransport::Impl::update_links() {
     const PeerState before = std::exchange(contact.state, peer.state);
     if (peer.state == PeerState::kLeaving && before != PeerState::kLeaving) {
       contact.leaving_since_ms = uv_now(loop_);
-      if (before == PeerState::kMember) LOG(INFO) << "peer " << id << " is not a member any more";
+      if (before == PeerState::kMember) LOG(INFO) << "peer " << id << " is no longer a member";
     }
     if (contact.link != nullptr && contact.link->leads_to(peer.where)) continue;
     if (contact.link != nullptr) {
@@ -131,7 +131,7 @@ void PeerTransport::Impl::drop_removed_peers() {
     } else if (contact.state == PeerState::kLeaving &&
                (silent ||
                 uv_now(loop_) - contact.leaving_since_ms >= options_.removed_peer_linger_ms)) {
-      over.emplace_back(id, "it is not a member any more");
+      over.emplace_back(id, "the peer is no longer a member");
     }
   }
   for (const auto& [id, reason] : over) {
@@ -198,14 +198,14 @@ void PeerTransport::Impl::established(Inbound& connection, const Hello& hello) {
   update_links();
   Contact& contact = contacts_.at(hello.node_id);
   if (contact.inbound != nullptr) {
-    contact.inbound->close("replaced by a newer connection of the same peer");
+    contact.inbound->close("replaced by a newer connection from the same peer");
   }
   contact.inbound = &connection;
   contact.inbound_closed = false;
   if (contact.connect_log_throttle.should_log("", uv_now(loop_))) {
     LOG(INFO) << "peer " << connection.peer_id() << " connected from " << connection.remote()
               << (contact.state == PeerState::kGuest
-                      ? "; it is not a member here, but may know a newer membership"
+                      ? "; it is not a known member, but this node's member list may be out of date"
                       : "")
               << contact.connect_log_throttle.suffix();
   }
@@ -219,10 +219,11 @@ void PeerTransport::Impl::established(Inbound& connection, const Hello& hello) {
 
 Result<> PeerTransport::Impl::message(uint64_t peer_id, std::string_view encoded) {
   auto message = raft::decode_message(encoded);
-  if (!message) return fault("a message that can't be read: " + message.error().text);
+  if (!message) return fault("could not decode a Raft message: " + message.error().text);
   if (message->from != peer_id || message->to != registry_.self_id()) {
     return fault(
-        fmt::format("a message from node {} to node {} on a connection from node {} to node {}",
+        fmt::format("received a misrouted message (from node {} to node {}) on the connection from "
+                    "node {} to node {}",
                     message->from, message->to, peer_id, registry_.self_id()));
   }
   on_message_(std::move(*message));
@@ -245,8 +246,8 @@ Result<std::unique_ptr<SnapshotReceiver>> PeerTransport::Impl::begin_snapshot(In
 }
 
 Result<> PeerTransport::Impl::validate_proxy() {
-  if (stopping_) return std::unexpected(std::string("this node stops"));
-  if (!options_.on_proxy) return std::unexpected(std::string("this node serves no clients"));
+  if (stopping_) return std::unexpected(std::string("this node is shutting down"));
+  if (!options_.on_proxy) return std::unexpected(std::string("this node is not serving clients"));
   return options_.serves_clients();
 }
 
@@ -255,13 +256,13 @@ void PeerTransport::Impl::on_inbound_closed(Inbound& connection, const std::stri
   if (!connection.is_established()) {
     unauthenticated_.remove(connection);
     if (!stopping_ && !connection.was_served() && refusals_.should_log(reason, uv_now(loop_))) {
-      LOG(WARNING) << "refused a peer connection from " << connection.remote() << ": " << reason
+      LOG(WARNING) << "rejected a peer connection from " << connection.remote() << ": " << reason
                    << refusals_.suffix();
     }
   } else if (connection.is_for_snapshot()) {
     if (!stopping_) {
-      LOG(INFO) << "the snapshot's connection of peer " << connection.peer_id() << " at "
-                << connection.remote() << " ended: " << reason;
+      LOG(INFO) << "snapshot connection from peer " << connection.peer_id() << " at "
+                << connection.remote() << " closed: " << reason;
     }
   } else if (found != contacts_.end()) {
     Contact& contact = found->second;

@@ -59,18 +59,18 @@ bool lacks_files(const std::string& path, raft::Index last) {
 }  // namespace
 
 struct FlushArchiver::ArchiveJob {
-  Result<> open(const std::string& data_dir, std::string cluster_id) {
+  Result<> open(const std::string& data_dir, std::string shard_id) {
     const std::string snapshot = data_dir + "/snapshots/" + storage::snapshot_name(base);
     if (base.index != 0) {
-      // The archive takes the snapshot's cluster id, because all its files must have the same one.
+      // The archive takes the snapshot's shard ID, because all its files must have the same one.
       // After --force_new_cluster that is the old id.
       const auto header = RAFTKV_TRY(storage::read_snapshot_header(snapshot));
-      cluster_id = header.cluster_id;
+      shard_id = header.shard_id;
     }
     std::error_code error;
     fs::create_directories(fs::path(path).parent_path(), error);
     RAFTKV_TRY(storage::sync_directory(data_dir));
-    auto opened = RAFTKV_TRY(storage::ArchiveWriter::open(path, cluster_id));
+    auto opened = RAFTKV_TRY(storage::ArchiveWriter::open(path, shard_id));
     writer.emplace(std::move(opened));
     if (base.index == 0) return {};
     fs::create_hard_link(snapshot, writer->incoming_path(), error);
@@ -145,8 +145,8 @@ void FlushArchiver::add_pending(const FlushArchiveInfo& flushes) {
 void FlushArchiver::refuse_snapshot() {
   replica_.dataset().snapshots().refuse(
       replica_.state(),
-      "the disk has no room to keep the state before a flush; free some space, or give that "
-      "state up with CONFIG SET flush_keep_s 0");
+      "not enough disk space to keep the data needed to undo a flush; free some space, or discard "
+      "that data with 'CONFIG SET flush_keep_s 0'");
   callbacks_.wake();  // SAVE may be waiting
 }
 
@@ -213,7 +213,7 @@ std::optional<FlushArchiveInfo> FlushArchiver::largest() const {
   return std::ranges::max(all, {}, [](const auto& one) { return std::pair(one.keys, one.index); });
 }
 
-bool FlushArchiver::advance(const std::string& cluster_id) {
+bool FlushArchiver::advance(const std::string& shard_id) {
   std::erase_if(archives_, [this](const FlushArchiveInfo& kept) {
     if (has_expired(kept)) remove(path_of(kept));
     return has_expired(kept);
@@ -234,29 +234,29 @@ bool FlushArchiver::advance(const std::string& cluster_id) {
       return false;
     }
     count_snapshot_delay();
-    if (is_worth_keeping(*pending_)) begin_copy(cluster_id);
+    if (is_worth_keeping(*pending_)) begin_copy(shard_id);
     pending_.reset();
   }
   snapshots.set_suspended(copy_ != nullptr);
   return copy_ == nullptr;
 }
 
-void FlushArchiver::begin_copy(const std::string& cluster_id) {
+void FlushArchiver::begin_copy(const std::string& shard_id) {
   const raft::SnapshotMeta& base = replica_.dataset().snapshots().newest();
   copy_ =
       std::make_shared<ArchiveJob>(ArchiveJob{.flushes = *pending_,
                                               .path = path_of(*pending_),
                                               .base = {.term = base.term, .index = base.index}});
-  run_step([data_dir = data_dir_, cluster_id](ArchiveJob& copy) {
-    return copy.open(data_dir, cluster_id);
-  });
+  run_step(
+      [data_dir = data_dir_, shard_id](ArchiveJob& copy) { return copy.open(data_dir, shard_id); });
 }
 
 void FlushArchiver::continue_copy() {
   ArchiveJob& copy = *copy_;
   if (copy.failure || copy.is_complete()) return end_copy();
   if (replica_.consensus().first_index() > copy.next) {
-    copy.failure = Error{ErrorCode::kCancelled, "a snapshot has replaced the log"};
+    copy.failure =
+        Error{ErrorCode::kCancelled, "the required log entries were replaced by a snapshot"};
     return end_copy();
   }
   const raft::Index last = std::min(copy.flushes.last_index, last_readable_index(replica_));
@@ -289,7 +289,7 @@ void FlushArchiver::end_copy() {
     }
     return callbacks_.report(
         Severity::kWarning,
-        fmt::format("This node can't keep the state before the flush at index {}: {}.",
+        fmt::format("Could not save the data needed to undo the flush at index {}: {}.",
                     copy->flushes.index, copy->failure->text));
   }
   archives_.push_back(copy->flushes);

@@ -65,7 +65,7 @@ class FlushArchiver {
   // Call this when a flush has been applied.
   void on_flush(const Flush& flush);
   // Call this after each turn. True if a snapshot may begin now.
-  bool advance(const std::string& cluster_id);
+  bool advance(const std::string& shard_id);
   // Call this periodically. Looks in the background for archives whose files were deleted.
   void check_archives();
   // Returns the undoable flush that deleted the most keys.
@@ -92,7 +92,7 @@ class FlushArchiver {
   void add_pending(const FlushArchiveInfo& flushes);
   void on_archive_incomplete(raft::Index index);
   void refuse_snapshot();
-  void begin_copy(const std::string& cluster_id);
+  void begin_copy(const std::string& shard_id);
   void continue_copy();
   void end_copy();
   void run_step(std::function<Result<>(ArchiveJob&)> step);

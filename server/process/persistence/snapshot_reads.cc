@@ -17,15 +17,16 @@ Result<std::string> SnapshotReads::read(storage::SnapshotId id, uint64_t offset,
   const storage::SnapshotFile& file = *(*open)->file;
   (*open)->last_read_us = now_us;
   if (offset > file.size()) {
-    return Failure(
-        fmt::format("ERR the snapshot has {} bytes, and none at offset {}", file.size(), offset));
+    return Failure(fmt::format("ERR the snapshot is {} bytes long, so offset {} is out of range",
+                               file.size(), offset));
   }
   std::string bytes(std::min({count, kReadBytesMax, file.size() - offset}), '\0');
   const auto read = file.read_at(offset, bytes.data(), bytes.size());
   if (!read) return Failure("ERR " + read.error().text);
   if (*read != bytes.size()) {
-    return Failure(fmt::format("ERR the snapshot's file ends at byte {}, before its end at {}",
-                               offset + *read, file.size()));
+    return Failure(
+        fmt::format("ERR the snapshot file is truncated: it ends at byte {} instead of {}",
+                    offset + *read, file.size()));
   }
   (*open)->read_to_end = offset + bytes.size() == file.size();
   return bytes;
@@ -40,14 +41,14 @@ Result<SnapshotReads::OpenFile*> SnapshotReads::find(storage::SnapshotId id) {
   }
   if (files_.size() >= kFilesMax) {
     return Failure(fmt::format(
-        "TRYAGAIN {} other snapshots of this node are being read, which is the limit", kFilesMax));
+        "TRYAGAIN too many snapshots are being read from this node (the limit is {})", kFilesMax));
   }
   auto file = store_.open(id);
   if (!file) {
-    return Failure(fmt::format(
-        "NOSNAPSHOT the snapshot of index {} and term {} is not there (any more); RAFT.SNAPSHOT "
-        "INFO names the newest one ({})",
-        id.index, id.term, file.error().text));
+    return Failure(
+        fmt::format("NOSNAPSHOT no snapshot exists at index {}, term {} ({}); use RAFT.SNAPSHOT "
+                    "INFO to find the newest snapshot",
+                    id.index, id.term, file.error().text));
   }
   files_.push_back({.id = id, .file = *std::move(file)});
   return &files_.back();

@@ -7,6 +7,7 @@
 #include <system_error>
 #include <utility>
 
+#include "base/plural.h"
 #include "raft/codec.h"
 #include "server/net/on_pool.h"
 #include "server/peer/snapshot/snapshot_files.h"
@@ -27,11 +28,14 @@ storage::SnapshotId snapshot_id_from_meta(const raft::SnapshotMeta& meta) {
 Result<> rename_if_undamaged(const storage::SnapshotFile& file, const std::string& from,
                              const std::string& to) {
   if (!storage::is_undamaged(file)) {
-    return make_error(ErrorCode::kCorruption, "its checksum is wrong");
+    return make_error(ErrorCode::kCorruption, "checksum mismatch");
   }
   std::error_code error;
   std::filesystem::rename(from, to, error);
-  if (error) return make_error(ErrorCode::kIo, to + " can't be named: " + error.message());
+  if (error) {
+    return make_error(ErrorCode::kIo,
+                      fmt::format("could not rename {} to {}: {}", from, to, error.message()));
+  }
   return storage::sync_directory(std::filesystem::path(to).parent_path());
 }
 
@@ -40,7 +44,7 @@ Result<> rename_if_undamaged(const storage::SnapshotFile& file, const std::strin
 // Loads the file of a snapshot, and decodes its state, in a thread of its own.
 class SnapshotService::Load {
  public:
-  // Accepts the file of any cluster. The nodes have compared their cluster ids before, and after
+  // Accepts the file of any cluster. The nodes have compared their shard IDs before, and after
   // --force_new_cluster the files still have the old id.
   Load(std::shared_ptr<const storage::SnapshotFile> file, storage::SnapshotId id,
        std::function<void()> on_done)
@@ -122,8 +126,8 @@ void SnapshotService::begin_load(storage::SnapshotId id) {
       [](uv_timer_t* timer) {
         const auto status = static_cast<SnapshotService*>(timer->data)->load_progress();
         if (!status || status->bytes_total == 0) return;
-        LOG(INFO) << "loaded " << 100 * status->bytes / status->bytes_total
-                  << " % of the snapshot, " << status->keys << " keys";
+        LOG(INFO) << "loaded " << 100 * status->bytes / status->bytes_total << "% of the snapshot, "
+                  << plural(status->keys, "key");
       },
       kProgressIntervalMs, kProgressIntervalMs);
 }
@@ -143,7 +147,7 @@ void SnapshotService::finish_load() {
   auto loaded = load_->take();
   load_.reset();
   if (!loaded) return fail_load(loaded.error().text);
-  LOG(INFO) << "loaded " << loaded->databases.size() << " keys in "
+  LOG(INFO) << "loaded " << plural(loaded->databases.size(), "key") << " in "
             << (uv_hrtime() / 1000 - load_began_us_) / 1000 << " ms";
   replica_->loaded(std::move(*loaded));
 }
@@ -166,16 +170,16 @@ void SnapshotService::fail_load(const std::string& why) {
       [this, damaged, why] {
         if (stopped_) return;
         const std::string path = path_of(awaited_);
-        const std::string unusable = fmt::format("the snapshot {} can't be used: {}", path, why);
+        const std::string unusable =
+            fmt::format("the snapshot {} could not be loaded: {}", path, why);
         if (*damaged) {
-          return on_load_error_(
-              {ErrorCode::kCorruption, unusable + "; it is kept as " + path + kDamagedSuffix});
+          return on_load_error_({ErrorCode::kCorruption,
+                                 unusable + "; the file was kept as " + path + kDamagedSuffix});
         }
         on_load_error_(
             {ErrorCode::kUnsupportedFormat,
-             unusable +
-                 "; its bytes are as they were written, so nothing was changed: start the release "
-                 "that wrote it, or move the file away"});
+             unusable + "; the file is not corrupt, so nothing was changed. Run the RaftKV release "
+                        "that wrote the file, or move the file elsewhere"});
       });
 }
 
@@ -190,19 +194,19 @@ void SnapshotService::send(raft::NodeId to, const raft::SnapshotMeta& meta) {
       [this, to, index = meta.index](Result<std::shared_ptr<SnapshotSource>> source) {
         if (stopped_) return;
         if (!source) {
-          LOG(ERROR) << "the snapshot at index " << index << " can't be sent to node " << to << ": "
-                     << source.error();
+          LOG(ERROR) << "could not send the snapshot at index " << index << " to node " << to
+                     << ": " << source.error();
           return sent(to, 0);
         }
-        LOG(INFO) << "sending node " << to << " the snapshot at index " << index << ", "
+        LOG(INFO) << "sending the snapshot at index " << index << " to node " << to << ", "
                   << (*source)->offer().size << " bytes";
         peers_->send_snapshot(to, std::move(*source), [this, to, index](SnapshotResult result) {
           if (stopped_) return;
           if (result) {
             LOG(INFO) << "node " << to << " has installed the snapshot at index " << *result;
           } else {
-            LOG(WARNING) << "the snapshot at index " << index << " did not reach node " << to
-                         << ": " << result.error();
+            LOG(WARNING) << "could not transfer the snapshot at index " << index << " to node "
+                         << to << ": " << result.error();
           }
           sent(to, result.value_or(0));
         });
@@ -222,10 +226,11 @@ Result<std::unique_ptr<SnapshotSink>> SnapshotService::offered(uint64_t from,
                                                                const SnapshotOffer& offer) {
   if (replica_ == nullptr || stopped_) return std::unexpected(std::string("not ready yet"));
   const auto meta = raft::decode_snapshot_meta(offer.meta);
-  if (!meta) return std::unexpected("its description is damaged: " + meta.error().text);
+  if (!meta) return std::unexpected("the snapshot metadata is corrupt: " + meta.error().text);
   const raft::Node& core = replica_->consensus().shared().node();
   if (core.is_leader() || !core.wants_snapshot(*meta)) {
-    return std::unexpected(fmt::format("this node has index {} already", meta->index));
+    return std::unexpected(
+        fmt::format("this node already has the log entries up to index {}", meta->index));
   }
   LOG(INFO) << "receiving a snapshot at index " << meta->index << " from node " << from << ", "
             << offer.size << " bytes";
@@ -267,15 +272,15 @@ void SnapshotService::begin_install(std::unique_ptr<Install> install) {
       [this, named] {
         if (stopped_) return;
         if (*named) return finish_install();
-        LOG(ERROR) << "the snapshot at index " << install_->meta.index << " of node "
-                   << install_->from << " can't be installed: " << named->error().text;
+        LOG(ERROR) << "could not install the snapshot at index " << install_->meta.index
+                   << " from node " << install_->from << ": " << named->error().text;
         end_install(std::unexpected(named->error().text));
       });
 }
 
 void SnapshotService::finish_install() {
   if (replica_->install(install_->meta)) {
-    LOG(INFO) << "installed the snapshot at index " << install_->meta.index << " of node "
+    LOG(INFO) << "installed the snapshot at index " << install_->meta.index << " from node "
               << install_->from;
     // The snapshot that is being loaded, if any, is outdated.
     uv_timer_stop(&progress_timer_);

@@ -22,8 +22,8 @@ constexpr raft::Index kProgressEntriesBeyondLog = 1000;
 const CommandSpec& logged_command_spec(Args args) {
   const CommandSpec* spec = CommandTable::instance().resolve(args);
   if (spec == nullptr || !spec->is_data()) {
-    die("the log holds the command '" + std::string(args[0]) +
-        "' that this version does not know; upgrade this node");
+    die("the log contains the command '" + std::string(args[0]) +
+        "', which this release does not support; upgrade this node");
   }
   return *spec;
 }

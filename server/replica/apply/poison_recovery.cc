@@ -12,7 +12,8 @@ void PoisonRecovery::advance() {
   if (poison_vote_.scan_for_decision(log_reader_, std::min(status.commit, status.durable))) {
     skip_proposed_in_term_ = 0;
     consensus_.ports().log_poison_recovery(
-        fmt::format("all members skip command {} of entry {}; this node continues without it",
+        fmt::format("all members agreed to skip command {} of entry {}; this node has skipped it "
+                    "and is continuing",
                     command.ordinal, command.index));
     return;
   }
@@ -35,18 +36,19 @@ void PoisonRecovery::on_message(raft::NodeId from, const PoisonVote::Message& me
     if (std::ranges::binary_search(members_.in_force().learners, from)) return;
     if (consensus_.leading()) leadership_.transfer(from);
     if (!poison_vote_.record_applied(from)) return;
-    consensus_.ports().log_poison_recovery(fmt::format(
-        "node {} has applied command {} of entry {}: it is not skipped, and this node will get "
-        "that node's data",
-        from, command.ordinal, command.index));
+    consensus_.ports().log_poison_recovery(
+        fmt::format("node {} has already applied command {} of entry {}, so the command will not "
+                    "be skipped; this node will resync from that node",
+                    from, command.ordinal, command.index));
     return;
   }
-  dataset_.mark_diverged({.index = command.index,
-                          .own = {},
-                          .majority = {},
-                          .why = fmt::format("node {} has applied command {} of entry {}, which "
-                                             "this node was told to skip",
-                                             from, command.ordinal, command.index)});
+  dataset_.mark_diverged(
+      {.index = command.index,
+       .own = {},
+       .majority = {},
+       .why = fmt::format(
+           "node {} has applied command {} of entry {}, which this node was configured to skip",
+           from, command.ordinal, command.index)});
 }
 
 void PoisonRecovery::on_waiting(raft::NodeId from, const CommandPosition& command) {
@@ -58,8 +60,8 @@ void PoisonRecovery::on_waiting(raft::NodeId from, const CommandPosition& comman
     if (!dataset_.loading() || (waits && !dataset_.diverged())) offer_own_data(from, command);
   } else if (waits && poison_vote_.record_waiting(from, command, consensus_.monotonic_us())) {
     consensus_.ports().log_poison_recovery(fmt::format(
-        "node {} waits to skip {}:{}, and this node waits to skip {}:{}; if that lasts, start all "
-        "nodes with both commands in --skip_command",
+        "node {} is waiting to skip command {}:{}, but this node is waiting to skip command {}:{}; "
+        "if this persists, list both commands in --skip_command and restart all nodes",
         from, command.index, command.ordinal, poison_vote_.command().index,
         poison_vote_.command().ordinal));
   }

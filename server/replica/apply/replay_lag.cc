@@ -30,7 +30,11 @@ void ReplayLag::report() {
   reported_us_ = consensus_.monotonic_us();
   const raft::NodeId leader = consensus_.leader();
   if (leader == 0 || leader == consensus_.id()) return;
-  consensus_.send_side_message(leader, {static_cast<char>(SideMessageType::kReplayLag), behind_});
+  consensus_.send_side_message(leader, encode(behind_));
+}
+
+std::string ReplayLag::encode(bool behind) {
+  return {static_cast<char>(SideMessageType::kReplayLag), behind};
 }
 
 void ReplayLag::on_side_message(raft::NodeId from, std::string_view message) {

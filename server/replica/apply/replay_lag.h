@@ -25,6 +25,7 @@ class ReplayLag {
 
   // Call this once a turn, after the replay.
   void advance();
+  static std::string encode(bool behind);
   void on_side_message(raft::NodeId from, std::string_view message);
 
   bool is_behind() const { return behind_; }

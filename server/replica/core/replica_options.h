@@ -35,7 +35,7 @@ struct SnapshotManagerOptions {
   SnapshotLimits limits;
   uint64_t (*cpu_clock_us)() = nullptr;  // see SnapshotTrigger
   storage::SnapshotJobOptions job;
-  std::string cluster_id;
+  std::string shard_id;
   // The most time that a turn may spend on scanning the dataset.
   uint64_t slice_us = 500;
 };
@@ -70,7 +70,7 @@ struct ReplicaOptions {
   // first leader.
   uint32_t cluster_version_max = data::newest_cluster_version();
   SnapshotManagerOptions snapshots;
-  // The setting `shard`. From 2 on, the cluster serves no keys until it has joined a deployment.
+  // The setting `shard`. From 2 on, the shard serves no keys until it has joined a cluster.
   uint32_t shard = 1;
   // An import of slots is ended if it gets no batch for this long.
   uint64_t abandoned_import_us = 300'000'000;

@@ -9,13 +9,13 @@ namespace raftkv::server {
 namespace {
 
 constexpr char kOnlyVoterHint[] =
-    "; this node is the only voter of its cluster, so no other can give that back, and nothing was "
-    "changed: put back what is missing, or see what --force_new_cluster can save (with this node's "
-    "--node_id and --data_dir; by itself it changes nothing)";
+    "; this node is the only voter, so the data cannot be recovered from another node. Nothing was "
+    "changed. Restore the missing files, or run 'raftkv-server --force_new_cluster' with this "
+    "node's --node_id and --data_dir to see what can be salvaged (this is only a dry run)";
 
 constexpr char kLostVotersHint[] =
-    "; if other voters were added, the entries that say so are lost: then replace this node "
-    "instead (raftkv-cli members replace)";
+    ". The lost log entries may have added other voters. If the cluster does have other voters, "
+    "replace this node instead with 'raftkv-cli members replace'";
 
 // True if the membership has another voter. An empty membership counts as if it had: this node
 // waits to be added to a group.
@@ -51,7 +51,8 @@ Result<RecoveredLog> recover_log(storage::LogStore& log, const raft::Options& op
       log, storage::Discard::kEntries, damage.membership.value_or(older), options.id, damage.text));
   return RecoveredLog{
       .state = std::move(emptied),
-      .notice = damage.text + "; this node can't lead until the others have repaired it"};
+      .notice = damage.text +
+                "; this node cannot become the leader until it has resynced from the other nodes"};
 }
 
 Result<> discard_log_for_repair(storage::LogStore& log, const raft::Options& options,

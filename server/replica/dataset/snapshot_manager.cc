@@ -102,7 +102,7 @@ bool SnapshotManager::begin(const Consensus& consensus, StateMachine& state, uin
   if (meta.membership.voters.empty()) return false;
   meta_ = std::move(meta);
   const storage::SnapshotHeader header{.meta = meta_,
-                                       .cluster_id = options_.cluster_id,
+                                       .shard_id = options_.shard_id,
                                        .hash_seed = state.databases().hash_seed(),
                                        .databases = state.databases().count(),
                                        .unix_epoch = state.unix_epoch(),

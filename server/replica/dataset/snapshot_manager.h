@@ -43,8 +43,8 @@ class SnapshotManager {
                   const raft::SnapshotMeta& newest, raft::Index lost, Clock clock);
 
   // For a cluster that is founded after this node has started.
-  const std::string& cluster_id() const { return options_.cluster_id; }
-  void set_cluster_id(const std::string& id) { options_.cluster_id = id; }
+  const std::string& shard_id() const { return options_.shard_id; }
+  void set_shard_id(const std::string& id) { options_.shard_id = id; }
 
   void entry_applied(const raft::Entry& entry, uint64_t total_us) {
     trigger_.applied(entry, total_us);

@@ -27,14 +27,13 @@ Result<StartPoint> find_start_point(storage::LogStore& log, const storage::Snaps
       // The file exists, but can't be opened. It must not count as lost, or others would have to
       // send its data again.
       return std::unexpected(file.error().text +
-                             "; make it accessible to the user that runs this server, or repair "
-                             "the disk, and start again");
+                             "; make the file accessible to the user that runs the server, or "
+                             "repair the disk, then restart the node");
     }
     if (meta.index != recovered.snapshot.index) {
-      start.notice = "the file of the newest snapshot, at index " +
-                     std::to_string(recovered.snapshot.index) +
-                     ", is missing or damaged; this node starts from the one at index " +
-                     std::to_string(meta.index) + " and the log after it";
+      start.notice = "the newest snapshot file (index " + std::to_string(recovered.snapshot.index) +
+                     ") is missing or damaged; recovering from the snapshot at index " +
+                     std::to_string(meta.index) + " and the subsequent log entries";
       recovered.lost_snapshot = recovered.snapshot.index;
     }
     start.snapshot = id;
@@ -42,9 +41,11 @@ Result<StartPoint> find_start_point(storage::LogStore& log, const storage::Snaps
     return start;
   }
   const std::string lost =
-      "the log begins after a snapshot, but no recorded snapshot has a whole file";
+      "the log cannot be replayed without a snapshot, but all snapshot files are missing or "
+      "damaged";
   RAFTKV_TRY(discard_log_for_repair(log, options, lost, recovered));
-  start.notice = lost + "; this node can't lead until the others have repaired it";
+  start.notice =
+      lost + "; this node cannot become the leader until it has resynced from the other nodes";
   return start;
 }
 

@@ -12,35 +12,36 @@ namespace raftkv::server {
 
 ReplicationObstacle ReplicationObstacle::field_ttls(std::string_view key) {
   return {Kind::kFieldTtls,
-          "a hash has fields with TTLs, which need Redis 8 (with repl-rdb-channel yes) or Valkey 9 "
-          "as the replica",
+          "a hash has fields with TTLs, which require the replica to run Redis 8 (with "
+          "repl-rdb-channel yes) or Valkey 9",
           storage::printable_key(key)};
 }
 
 ReplicationObstacle ReplicationObstacle::released_entries(std::string_view key) {
   return {Kind::kReleasedEntries,
-          "a stream has pending entries that XNACK has released, which need Redis 8.8 as the "
-          "replica; XCLAIM or XACK them",
+          "a stream has pending entries released by XNACK, which require the replica to run Redis "
+          "8.8; claim them with XCLAIM or acknowledge them with XACK",
           storage::printable_key(key)};
 }
 
 ReplicationObstacle ReplicationObstacle::unportable_text(std::string_view key) {
   return {Kind::kForAll,
-          "a stream has a field of 16378 or 2097146 bytes, which Redis 8 and Valkey misread; XDEL "
-          "its entry",
+          "a stream has a field of exactly 16378 or 2097146 bytes, which Redis 8 and Valkey read "
+          "incorrectly; delete that entry with XDEL",
           storage::printable_key(key)};
 }
 
 ReplicationObstacle ReplicationObstacle::idempotency() {
   return {Kind::kIdempotency,
-          "a stream has state of XADD IDMP or XCFGSET, which needs Redis 8.8 as the replica"};
+          "a stream has idempotency state (XADD IDMP or XCFGSET), which requires the replica to "
+          "run Redis 8.8"};
 }
 
 std::optional<ReplicationObstacle> ReplicationObstacle::of_library(std::string_view code) {
   if (!lua::uses_valkey_name(code)) return std::nullopt;
   return ReplicationObstacle{Kind::kValkeyLibrary,
-                             fmt::format("the function library '{}' uses the name `server`, which "
-                                         "only Valkey knows; write `redis`",
+                             fmt::format("the function library '{}' uses the 'server' object, "
+                                         "which only Valkey supports; use 'redis' instead",
                                          lua::read_library_head(code)->name)};
 }
 
@@ -50,9 +51,9 @@ std::optional<ReplicationObstacle> ReplicationObstacle::of_type(data::Type type,
   const bool bloom = type == data::Type::kBloom;
   return ReplicationObstacle{
       bloom ? Kind::kBloom : Kind::kJson,
-      fmt::format("{}; if all external replicas have it, set external_replica_modules",
-                  bloom ? "a Bloom filter needs Redis with the module bf as the replica"
-                        : "a JSON document needs a replica with a module for JSON"),
+      fmt::format("{}; if all external replicas have the module, set external_replica_modules",
+                  bloom ? "a Bloom filter requires the replica to run Redis with the bf module"
+                        : "a JSON document requires a JSON module on the replica"),
       storage::printable_key(key)};
 }
 
@@ -116,8 +117,8 @@ bool RecordingWriter::has_room_for(size_t bytes) {
   if (stops_all()) return false;
   if (item_.bytes.size() + bytes <= bytes_max_) return true;
   add_obstacle(ReplicationObstacle::for_all(
-      "a write is larger than the backlog; client-output-buffer-limit for replicas and maxmemory "
-      "set this limit"));
+      "a write is larger than the replication backlog; the backlog size depends on "
+      "client-output-buffer-limit (replica class) and maxmemory"));
   return false;
 }
 

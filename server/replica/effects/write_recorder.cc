@@ -85,7 +85,7 @@ void WriteRecorder::all_changed(const AffectedDatabases& databases) {
   const Uncharged uncharged(ceiling_);
   if (propagation_ != Propagation::kVerbatim) {
     out_.add_obstacle(ReplicationObstacle::for_all(
-        "a write has replaced whole databases, and has no form for replicas"));
+        "a write replaced entire databases and cannot be propagated to replicas"));
   }
   if (moving_slots_)
     moving_out_.add_obstacle(ReplicationObstacle::for_all("a database was flushed"));

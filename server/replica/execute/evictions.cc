@@ -11,8 +11,8 @@ namespace raftkv::server {
 namespace {
 
 constexpr std::string_view kTooMuchDataError =
-    "OOM command not allowed when used memory > 'maxmemory'. The command would leave far more data "
-    "than that, and is undone";
+    "OOM command not allowed when used memory > 'maxmemory'. The command was rolled back because "
+    "it would have greatly exceeded the limit";
 
 constexpr size_t kExcessKeysAtOnce = 1000;
 
@@ -52,8 +52,8 @@ void Evictions::limit_import(Item& item, size_t used_before) {
   if (limit == 0 || memory_.used() <= std::max(limit / 10 * 9, used_before)) return;
   if (evictor_.has_candidates() && evictor_.choose(item.clock().now)) return;
   item.stop(
-      "OOM the imported slots would fill more than 90 % of this shard's maxmemory; raise it, or "
-      "move fewer slots");
+      "OOM the imported slots would use more than 90% of this shard's maxmemory; increase "
+      "maxmemory or move fewer slots");
 }
 
 void Evictions::evict_excess(Item& item) {

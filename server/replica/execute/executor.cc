@@ -17,9 +17,9 @@ constexpr data::TimeMs kExpiryTimerMaxMs = 24 * 3'600'000;
 constexpr uint64_t kDiskFullRecheckUs = 500'000;
 
 constexpr std::string_view kTablesFullError =
-    "OOM command not allowed when used memory > 'maxmemory'. Scripts and the replies of RAFT.ONCE "
-    "may take an eighth of it; run SCRIPT FLUSH, or close sessions. The command has changed "
-    "nothing";
+    "OOM command not allowed when used memory > 'maxmemory'. Cached scripts and RAFT.ONCE replies "
+    "are limited to one eighth of maxmemory; run SCRIPT FLUSH or close sessions. No changes were "
+    "made";
 
 size_t count_ttls(const data::Databases& databases) {
   return databases.size_with_expiry() + databases.fields_with_expiry();
@@ -210,8 +210,8 @@ void Executor::advance() {
   if (evictions_.has_excess() && may_write_unasked()) {
     evicting_ = execute_without_client([this](Item& item) { evictions_.evict_excess(item); });
   }
-  trimming_ = trimmer_.has_work() && may_write_unasked();
-  if (trimming_) execute_without_client([this](Item& item) { trimmer_.trim_slice(item); });
+  cleaning_ = cleaner_.has_work() && may_write_unasked();
+  if (cleaning_) execute_without_client([this](Item& item) { cleaner_.clean_slice(item); });
   if (consensus_.monotonic_us() < pause_.handoff_until_us()) return;
   // Back-pressure does not hold up expiry, or writers that fill the queue would starve it.
   const bool wrote = bytes_since_expiry_ != 0 || batches_.has_open();
@@ -283,7 +283,7 @@ void Executor::end_turn() {
 }
 
 void Executor::roll_back() {
-  stop_script("CLUSTERDOWN leadership was lost while the script ran; it has changed nothing");
+  stop_script("CLUSTERDOWN leadership was lost while the script was running; no changes were made");
   const bool undone = !batches_.empty();
   batches_.roll_back();
   feed_.stop();
@@ -292,8 +292,8 @@ void Executor::roll_back() {
   if (gates_.roll_back(batches_.newest()) || undone) observers_.tracking().all_changed();
   observers_.watches().break_all();
   observers_.key_waits().redirect_all();
-  trimmer_.restart();
-  snapshot_due_ = evicting_ = trimming_ = false;
+  cleaner_.restart();
+  snapshot_due_ = evicting_ = cleaning_ = false;
 }
 
 }  // namespace raftkv::server

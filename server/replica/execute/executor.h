@@ -15,7 +15,7 @@
 #include "server/replica/execute/evictions.h"
 #include "server/replica/execute/item.h"
 #include "server/replica/execute/script_runner.h"
-#include "server/replica/execute/trimmer.h"
+#include "server/replica/execute/slot_cleaner.h"
 #include "server/replica/feed/change_feed.h"
 #include "server/replica/format/digest_codec.h"
 #include "server/replica/group/leadership.h"
@@ -25,7 +25,7 @@
 namespace raftkv::server {
 
 inline constexpr std::string_view kStoppingError =
-    "CLUSTERDOWN this node is stopping, and has ended the script; it has changed nothing";
+    "CLUSTERDOWN the script was aborted because this node is shutting down; no changes were made";
 
 // Says when the reply of an item (a command, transaction or script) may be sent.
 struct Outcome {
@@ -124,7 +124,7 @@ class Executor {
   // Rolls back all uncommitted writes, and answers the clients that wait for them.
   void roll_back();
   // True if advance() has more to do at once.
-  bool more() const { return scripts_.paused() || evicting_ || trimming_; }
+  bool more() const { return scripts_.paused() || evicting_ || cleaning_; }
   raft::MonotonicUs next_deadline() const { return expiry_deadline(); }
 
  private:
@@ -156,7 +156,7 @@ class Executor {
   Item item_;
   Evictions evictions_;
   ScriptRunner scripts_;
-  Trimmer trimmer_{state_};
+  SlotCleaner cleaner_{state_};
 
   Requester* requester_ = nullptr;  // the client whose command is running
   size_t memory_used_before_ = 0;   // MemoryBudget::used() before that command
@@ -173,7 +173,7 @@ class Executor {
 
   bool writes_held_ = false;
   bool evicting_ = false;
-  bool trimming_ = false;
+  bool cleaning_ = false;
   bool active_expiry_ = true;
   bool expiry_lags_ = false;              // the last pass of expiry has left due keys
   raft::MonotonicUs next_expiry_us_ = 0;  // no batch that only expires keys begins before this

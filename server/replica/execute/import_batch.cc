@@ -30,7 +30,7 @@ void Item::apply_import(const CommandSpec& spec, Args args, resp::ReplyWriter& r
   std::string_view rest = args[kImportCommandsAt];
   for (size_t index = 0; !rest.empty() && !stopped(); ++index) {
     if (parser.parse(rest) != resp::ParseStatus::kRequest) {
-      return stop("ERR the batch is not a sequence of commands in RESP");
+      return stop("ERR the batch is not a valid sequence of RESP commands");
     }
     rest.remove_prefix(parser.consumed());
     Args words = parser.args();
@@ -44,9 +44,9 @@ void Item::apply_import(const CommandSpec& spec, Args args, resp::ReplyWriter& r
     // The batch goes on, so that the client learns of all such commands in one round trip.
     refused.push_back(index);
     if (refused.size() > 1) continue;
-    first_refusal = fmt::format(
-        "the command {} {} in database {} fails here: {}", storage::printable_key(words[0]),
-        storage::printable_key(words.size() > 1 ? words[1] : ""), database, error);
+    first_refusal =
+        fmt::format("the command {} {} failed in database {}: {}", storage::printable_key(words[0]),
+                    storage::printable_key(words.size() > 1 ? words[1] : ""), database, error);
   }
   if (!refused.empty()) stop(fmt::format("REFUSED {} {}", fmt::join(refused, ","), first_refusal));
 }
@@ -56,20 +56,20 @@ void Item::apply_import(const CommandSpec& spec, Args args, resp::ReplyWriter& r
 std::string Item::run_imported(Args args, uint32_t& database) {
   const CommandSpec* spec = nullptr;
   if (std::string error = CommandTable::instance().admission_error(args, &spec); !error.empty()) {
-    return spec != nullptr ? error : "RaftKV does not have it";
+    return spec != nullptr ? error : "RaftKV does not support this command";
   }
   if (spec->flags & kSelectsDatabase) {
     const auto number = parse_database(args[1], state_.database_count());
-    if (!number) stop(number.error().text + " (raise --databases of the nodes)");
+    if (!number) stop(number.error().text + " (increase --databases on every node)");
     database = number.value_or(0);
     return "";
   }
-  if (spec->data == nullptr) return "an import takes only commands on keys";
+  if (spec->data == nullptr) return "only commands that operate on keys can be imported";
   if (const ShardState& shard = state_.shard(); shard.imports_slots()) {
     const std::optional<uint16_t> slot = first_key_slot(*spec, args);
     bool imported = slot.has_value() && error_with_shards(*spec, args) == nullptr;
     for_each_key(*spec, args, [&](std::string_view key) { imported &= shard.imports(key); });
-    if (!imported) return "it uses keys outside of the slots that are being imported";
+    if (!imported) return "the command accesses keys outside the slots being imported";
   }
   if (const acl::Denial denial = check_permission(*spec, args, "multi")) {
     stop(acl::denial_error(denial, requester_->client.login.user));
@@ -87,7 +87,7 @@ std::string Item::run_imported(Args args, uint32_t& database) {
   // Redis replicates PFCOUNT when it caches the count in the value. Here PFCOUNT only reads. As a
   // read, it does not see a key that has expired, so a count of 0 may be wrong.
   const auto count = static_cast<uint64_t>(parse_integer(line).value_or(0));
-  if (count == 0) return "the count is not known";
+  if (count == 0) return "could not determine the cardinality";
   std::string little_endian;
   for (int shift = 0; shift < 64; shift += 8) little_endian += static_cast<char>(count >> shift);
   const std::string_view cache[] = {"SETRANGE", args[1], "8", little_endian};

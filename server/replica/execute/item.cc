@@ -20,26 +20,28 @@ namespace {
 constexpr size_t kKeptBytes = size_t{64} << 10;
 
 constexpr std::string_view kMemoryCeilingError =
-    "OOM command not allowed when used memory > 'maxmemory'. The command or its reply needs more "
-    "memory than is left, and has changed nothing";
+    "OOM command not allowed when used memory > 'maxmemory'. There is not enough memory for the "
+    "command or its reply. No changes were made";
 
 std::string time_ceiling_error(uint64_t limit_us) {
   return fmt::format(
-      "ERR the command was stopped after --main_thread_busy_ms={}, because other clients wait for "
-      "it. It has changed nothing; split it, or raise the limit on every node",
+      "ERR the command was stopped because it blocked other clients for longer than "
+      "--main_thread_busy_ms={}. No changes were made; split the command or increase the limit on "
+      "every node",
       limit_us / 1000);
 }
 
 std::string entry_too_large_error(size_t limit) {
   return fmt::format(
-      "ERR the command writes more to the log than --max_entry_bytes={} allows, and has changed "
-      "nothing; split it, or raise the limit on every node",
+      "ERR the command's log entry would exceed --max_entry_bytes={}. No changes were made; split "
+      "the command or increase the limit on every node",
       limit);
 }
 
 std::string read_only_error(std::string_view source) {
   return fmt::format(
-      "READONLY The cluster is in import mode: write to {} until raftkv-cli migrate cutover",
+      "READONLY The cluster is in import mode: write to {} until you run 'raftkv-cli migrate "
+      "cutover'",
       source);
 }
 
@@ -224,8 +226,8 @@ bool Item::rejects_excess_session(resp::ReplyWriter& reply) {
   if (open >= limit || own < 9 * (limit - open) || user_is_unrestricted()) return false;
   depend_on_all();
   reply.error(
-      fmt::format("MAXSESSIONS this user has {} sessions open, which is its share of "
-                  "--sessions_max; close some with RAFT.SESSION CLOSE, or raise the limit",
+      fmt::format("MAXSESSIONS this user has reached its share of --sessions_max (open sessions: "
+                  "{}); close sessions with RAFT.SESSION CLOSE or increase the limit",
                   own));
   state_.counter().count_error("-MAXSESSIONS ");
   return true;
@@ -235,7 +237,7 @@ bool Item::rejects_foreign_session(const CommandSpec& spec, Args args, resp::Rep
   const std::optional<uint64_t> owner = state_.once().owner_of(session_id_of_call(spec, args));
   if (!owner || *owner == session_owner() || user_is_unrestricted()) return false;
   depend_on_all();
-  reply.error("NOPERM another user has opened this session");
+  reply.error("NOPERM this session belongs to another user");
   state_.counter().count_error("-NOPERM ");
   return true;
 }

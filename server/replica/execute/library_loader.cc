@@ -21,8 +21,9 @@ LoadError function_exists_error(const lua::Function& function) {
 }
 
 LoadError too_many_libraries_error() {
-  return LoadError(fmt::format("ERR there may be {} libraries, and {} MB of them",
-                               LibrarySet::kCountMax, LibrarySet::kBytesMax >> 20));
+  return LoadError(fmt::format(
+      "ERR at most {} function libraries can be loaded, with a total size of at most {} MB",
+      LibrarySet::kCountMax, LibrarySet::kBytesMax >> 20));
 }
 
 enum class Policy : uint8_t { kAppend, kReplace, kFlush };
@@ -73,8 +74,7 @@ Result<LibrarySet> LibraryLoader::run_all(const std::vector<std::string>& codes)
     // Each library has a time limit of its own, but together they are one command.
     if (interpreter_.busy_ns() - busy_before > run_us_max * 1000) {
       return LoadError(
-          fmt::format("ERR the libraries take more than {} ms to load; restore fewer at a "
-                      "time",
+          fmt::format("ERR loading the libraries took more than {} ms; restore fewer at a time",
                       run_us_max / 1000));
     }
     const auto library = run(libraries, code, false);

@@ -100,7 +100,7 @@ std::string ScriptRunner::validate_slots(const CommandSpec& spec, Args args) {
   const std::optional<uint16_t> slot = first_key_slot(spec, args);
   if (!slot) return "";
   // The script's declared keys are here, so a redirect would not help. Unlike in Redis it is
-  // undone: a migration must not leave its work half done.
+  // rolled back: a slot move must not leave its work half done.
   if (item_.foreign_slot(spec, args)) {
     item_.stop("ERR Script attempted to access a non local key in a cluster node");
     return "";
@@ -131,7 +131,9 @@ void ScriptRunner::call_without_data(const CommandSpec& spec, Args args, resp::R
   if (spec.flags & kPubsub && spec.session != SessionOperation::kNone) {  // PUBLISH, SPUBLISH
     if (script_.read_only) return reply.error(kReadOnlyScript);
     if (script_.inside_raft_once)
-      return reply.error("ERR RAFT.ONCE can't tell whether a message was sent");
+      return reply.error(
+          "ERR a script cannot publish messages inside RAFT.ONCE, because sessions do not track "
+          "whether a message was sent");
     requester.scripts_publish = true;
     return reply.integer(static_cast<int64_t>(
         item_.publish({!spec.keys.empty(), std::string(args[1]), std::string(args[2])})));

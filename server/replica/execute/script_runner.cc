@@ -66,7 +66,7 @@ bool ScriptRunner::should_continue() {
 
 void ScriptRunner::kill() {
   if (!running_) return;
-  item_.stop(fmt::format("ERR Script killed by user with {} KILL. It has changed nothing",
+  item_.stop(fmt::format("ERR Script killed by user with {} KILL. No changes were made",
                          running_->function ? "FUNCTION" : "SCRIPT"));
 }
 

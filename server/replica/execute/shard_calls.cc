@@ -39,7 +39,9 @@ bool Item::admits_by_slot(const CommandSpec& spec, Args args, resp::ReplyWriter&
     ++state_.counter().stats().moved_replies;
     stop(shard.redirect(*slot));
   } else if (shard.imports_slots() && find_flush_command(spec, args) != nullptr) {
-    stop("TRYAGAIN this shard is importing slots; wait for that, or run raftkv-cli shards abort");
+    stop(
+        "TRYAGAIN this shard is importing slots; wait for the slot move to finish, or run "
+        "'raftkv-cli shards abort'");
   } else if (const char* error = error_with_shards(spec, args)) {
     state_.counter().count_call(*call.spec, "-");
     state_.counter().count_error("-ERR ");
@@ -62,7 +64,7 @@ void Item::run_shard_command(const CommandSpec& spec, Args args, resp::ReplyWrit
   }
   const ShardRecord& record = state_.shard().record();
   if (spec.operation == StateOperation::kLearnTopology &&
-      call.topology.deployment == record.topology.deployment) {
+      call.topology.cluster_id == record.topology.cluster_id) {
     const std::string accepted = record.merged_with(call.topology, 0).encode();
     const std::string_view logged[] = {args[0], args[1], accepted};
     run_write(spec, logged, 0, reply, caller);
@@ -70,7 +72,7 @@ void Item::run_shard_command(const CommandSpec& spec, Args args, resp::ReplyWrit
     run_write(spec, args, 0, reply, caller);
   }
   // A topology is too long for the audit trail.
-  const size_t shown = call.topology.deployment.empty() ? args.size() : 2;
+  const size_t shown = call.topology.cluster_id.empty() ? args.size() : 2;
   if (wrote()) audit(acl::Audit::describe(requester_->client, args.first(shown)));
 }
 
@@ -78,7 +80,7 @@ std::string Item::validate_shard_call(StateOperation operation, const ShardCall&
   const ShardState& shard = state_.shard();
   if (operation == StateOperation::kJoinShard) {
     const std::string lack = consensus_.ports().why_peers_impossible();
-    if (!lack.empty()) return "ERR this node can't talk to other shards: " + lack;
+    if (!lack.empty()) return "ERR this node cannot connect to other shards: " + lack;
     return shard.validate_join(call, state_.databases().size());
   }
   if (shard.record().number == 0) return "";  // the state machine refuses the call
@@ -86,15 +88,17 @@ std::string Item::validate_shard_call(StateOperation operation, const ShardCall&
   // A shard that has yet to reach the others must be able to learn their addresses, to replace
   // them, or to leave.
   if (operation == StateOperation::kLearnTopology || operation == StateOperation::kGrantShards ||
-      operation == StateOperation::kLeaveDeployment) {
+      operation == StateOperation::kLeaveCluster) {
     return "";
   }
   if (std::string error = shard.down_error(); !error.empty()) return error;
   if (operation == StateOperation::kHandOffSlots) {
-    if (state_.import().active()) return "ERR a shard can't hand slots off while it imports";
+    if (state_.import().active())
+      return "ERR a shard cannot hand off slots while an import is in progress";
     // The leader executes first, so no write can get between this check and the log.
     if (!feed_.has_no_write_after(call.replication_id, call.offset))
-      return "TRYAGAIN the change feed has writes after this offset, or has ended";
+      return "TRYAGAIN the replication stream has ended, or there have been writes since this "
+             "offset";
   }
   return "";
 }
@@ -107,7 +111,7 @@ void Item::show_shard(const CommandSpec& spec, resp::ReplyWriter& reply) {
   const raft::Status status = host.cluster.raft_status();
   Topology self;
   ShardInfo& info = self.shards[shard.number()];
-  info = {.cluster_id = host.cluster.cluster_id(), .term = status.term, .leader = status.leader};
+  info = {.shard_id = host.cluster.shard_id(), .term = status.term, .leader = status.leader};
   for (const Member& member : host.cluster.members()) info.nodes.push_back(shard_node_of(member));
   uint64_t plain_clients = 0;
   host.clients.for_each([&](const ClientState& client) {

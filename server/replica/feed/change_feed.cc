@@ -79,8 +79,10 @@ Result<ReplicaLink*> ChangeFeed::attach(ReplicaLink::Connection connection, Args
   ReplicaLink link(std::move(connection), has_offsets ? replication_id_ : "",
                    consensus_.monotonic_us(), std::nullopt);
   if (static_cast<size_t>(std::ranges::count_if(links_, is_open_link)) == kLinksMax) {
-    return std::unexpected(fmt::format(
-        "ERR this node serves {} external replicas already; let others follow those", kLinksMax));
+    return std::unexpected(
+        fmt::format("ERR this node already has the maximum of {} external replicas; connect "
+                    "additional replicas to one of the existing replicas",
+                    kLinksMax));
   }
   const ReplicaHandshake::Server announced = handshake.server;
   KnownReplica& replica = known(link);
@@ -105,7 +107,8 @@ Result<ReplicaLink*> ChangeFeed::attach(ReplicaLink::Connection connection, Args
   if (!offset && has_offsets && args[1] != "?") ++stats.refused_partial_syncs;
   consensus_.ports().log_external_replica(
       false, fmt::format("external replica {} {}", attached.name(),
-                         offset ? "resumes at its offset" : "gets a copy of the data"));
+                         offset ? "is resuming from its offset (partial resync)"
+                                : "is starting a full resync"));
   return &attached;
 }
 
@@ -116,7 +119,7 @@ Result<ReplicaLink*> ChangeFeed::attach_mover(ReplicaLink::Connection connection
   if (!moving) return std::unexpected("ERR " + moving.error().text);
   if (!state_.shard().checks_slots()) return std::unexpected("ERR this cluster has only one shard");
   for (ReplicaLink& link : links_) {
-    if (is_open_mover(link)) link.end("ERR another mover has connected");
+    if (is_open_mover(link)) link.end("ERR another slot move has started");
   }
   recorder_.set_moving_slots(*moving);
   connection.client.replica = {.functions = false};
@@ -141,7 +144,7 @@ std::string ChangeFeed::validate_full_sync(const ReplicaLink& link) {
   const uint64_t now_us = consensus_.monotonic_us();
   KnownReplica& replica = known(link);
   if (replica.dropped_for && now_us < replica.until_us) {
-    return fmt::format("ERR this replica was dropped, and may try again in {} s: {}",
+    return fmt::format("ERR this replica was disconnected and must wait {} s before retrying: {}",
                        (replica.until_us - now_us) / 1'000'000 + 1,
                        replica.dropped_for->text_with_key());
   }
@@ -151,7 +154,7 @@ std::string ChangeFeed::validate_full_sync(const ReplicaLink& link) {
   obstacle.key.clear();
   if (!std::exchange(replica.dropped_for, obstacle)) {
     consensus_.ports().log_external_replica(
-        true, fmt::format("external replica {} is refused: {}", link.name(), obstacle.reason));
+        true, fmt::format("external replica {} was refused: {}", link.name(), obstacle.reason));
   }
   return "ERR " + obstacle.reason;
 }
@@ -177,12 +180,13 @@ std::optional<uint64_t> ChangeFeed::resumable_offset(Args args,
 void ChangeFeed::detach(const ReplicaLink& link) {
   if (is_open_link(link) && !link.is_mover()) {
     consensus_.ports().log_external_replica(
-        false, fmt::format("external replica {} has disconnected", link.name()));
+        false, fmt::format("external replica {} disconnected", link.name()));
   }
   if (link.tests_version()) {
     known(link).refused_file = true;  // and it may try again at once
   } else if (link.awaits_first_ack()) {
-    back_off(link, ReplicationObstacle::for_all("it has not loaded its file; see its log"));
+    back_off(link,
+             ReplicationObstacle::for_all("the replica did not load the RDB file; check its log"));
   }
   links_.remove_if([&link](const ReplicaLink& one) { return &one == &link; });
 }
@@ -190,7 +194,7 @@ void ChangeFeed::detach(const ReplicaLink& link) {
 void ChangeFeed::drop(ReplicaLink& link, const ReplicationObstacle& obstacle) {
   if (link.is_mover()) return link.end("ERR " + obstacle.reason);  // which it shows to the operator
   consensus_.ports().log_external_replica(
-      true, fmt::format("external replica {} is dropped: {}", link.name(), obstacle.reason));
+      true, fmt::format("external replica {} was dropped: {}", link.name(), obstacle.reason));
   link.end("ERR " + obstacle.text_with_key());
   if (!link.handshake().rdb_only) back_off(link, obstacle);
 }
@@ -227,9 +231,11 @@ void ChangeFeed::report_missing_data(ReplicaLink& link) {
     if (certain ? replica.lacks.emplace(kind, obstacle.reason).second
                 : replica.may_lack.insert(kind).second) {
       consensus_.ports().log_external_replica(
-          certain, fmt::format("external replica {} {}: {}", link.name(),
-                               certain ? "lacks data" : "lacks data if it is older than Redis 8.8",
-                               obstacle.reason));
+          certain,
+          fmt::format("external replica {} {}: {}", link.name(),
+                      certain ? "is missing data"
+                              : "may be missing data (if it runs a version older than Redis 8.8)",
+                      obstacle.reason));
     }
   }
 }
@@ -243,8 +249,8 @@ std::string ChangeFeed::problem() const {
   }
   if (last == nullptr) return "";
   if (last->dropped_for)
-    return fmt::format("{} does not follow: {}", last->name, last->dropped_for->reason);
-  return fmt::format("{} lacks data: {}", last->name, last->lacks.begin()->second);
+    return fmt::format("{} is not replicating: {}", last->name, last->dropped_for->reason);
+  return fmt::format("{} is missing data: {}", last->name, last->lacks.begin()->second);
 }
 
 std::vector<ExternalReplicaStatus> ChangeFeed::replicas() const {
@@ -274,9 +280,9 @@ void ChangeFeed::stop() {
     if (!is_open_link(link)) continue;
     if (!link.is_mover()) {
       consensus_.ports().log_external_replica(
-          false, fmt::format("external replica {} must synchronize again", link.name()));
+          false, fmt::format("external replica {} must resync", link.name()));
     }
-    link.end("ERR the leader or its clock has changed; connect again");
+    link.end("ERR the leader has changed or its clock was adjusted; reconnect to resync");
   }
   recorder_.set_on(false);
   recorder_.out() = RecordingWriter();
@@ -371,8 +377,8 @@ std::expected<void, ReplicationObstacle> ChangeFeed::advance_link(ReplicaLink& l
   RAFTKV_TRY(link.advance(backlog, consensus_.monotonic_us()));
   if (!link.needs_backlog() || backlog.end() - link.offset() <= bytes_max()) return {};
   return std::unexpected(ReplicationObstacle::for_all(
-      fmt::format("it is more than {} bytes behind; client-output-buffer-limit for replicas and "
-                  "maxmemory set this limit",
+      fmt::format("replication lag exceeds the limit of {} bytes; the limit depends on "
+                  "client-output-buffer-limit (replica class) and maxmemory",
                   bytes_max())));
 }
 
@@ -397,8 +403,8 @@ std::expected<void, ReplicationObstacle> ChangeFeed::find_snapshot(ReplicaLink& 
       // An export is not refused, because it may be the last chance to save the data.
       if (!link.handshake().rdb_only && lacks_space_for_copy()) {
         return std::unexpected(ReplicationObstacle::for_all(
-            "the copy needs a snapshot, which would leave the leader too little disk space for "
-            "writes; enlarge its disk"));
+            "a full resync requires a snapshot, which would leave too little disk space for "
+            "writes; add disk space on the leader"));
       }
       dataset_.request_snapshot();
       return {};

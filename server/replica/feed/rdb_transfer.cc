@@ -34,7 +34,7 @@ constexpr uint64_t kPurgedRecordBytes = uint64_t{16} << 20;
 
 std::unexpected<ReplicationObstacle> unreadable_snapshot_error(std::string_view why) {
   return std::unexpected(
-      ReplicationObstacle::for_all(fmt::format("the snapshot can't be read: {}", why)));
+      ReplicationObstacle::for_all(fmt::format("could not read the snapshot: {}", why)));
 }
 
 }  // namespace
@@ -196,7 +196,7 @@ class RdbTransfer::Pass final : private storage::ByteSource {
       piece.resize(std::min<uint64_t>(end - copied_, kTransferPieceBytes));
       const auto count = transfer_.file_->read_at(copied_, piece.data(), piece.size());
       if (count != piece.size())
-        return unreadable_snapshot_error(count ? "it is too short" : count.error().text);
+        return unreadable_snapshot_error(count ? "the file is truncated" : count.error().text);
       write(piece);
     }
     return {};

@@ -89,7 +89,8 @@ std::expected<void, ReplicationObstacle> ReplicaLink::advance(const Backlog& bac
   if (std::exchange(traffic_bytes_, traffic) != traffic || output_room() != 0)
     last_activity_us_ = now_us;
   if (now_us - last_activity_us_ >= kLinkTimeoutUs) {
-    return std::unexpected(ReplicationObstacle::for_all("it has read nothing for 60 s"));
+    return std::unexpected(
+        ReplicationObstacle::for_all("the receiver has not read any data for 60 s"));
   }
   // Newlines keep the replica from timing out while it waits for the reply to SYNC or PSYNC.
   if (phase_ < Phase::kSending && now_us - last_keepalive_us_ >= kKeepaliveNewlineUs) {

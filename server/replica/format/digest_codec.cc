@@ -23,7 +23,7 @@ Digest parse_digest_field(WireReader& in) {
 }
 
 InternalEntry parse_internal_entry(WireReader& in) {
-  switch (static_cast<EntryType>(in.byte("its type"))) {
+  switch (static_cast<EntryType>(in.byte("the entry type"))) {
     case EntryType::kCheck:
       return DigestCheck{.with_sessions = in.flags(1, "a check's flags") != 0};
     case EntryType::kVerdict: {
@@ -35,7 +35,7 @@ InternalEntry parse_internal_entry(WireReader& in) {
     case EntryType::kSkip: {
       PoisonDecision skip;
       skip.command.index = in.varint("a skipped command's index");
-      skip.command.ordinal = in.varint("its ordinal");
+      skip.command.ordinal = in.varint("a skipped command's ordinal");
       return skip;
     }
     case EntryType::kClock:
@@ -43,7 +43,7 @@ InternalEntry parse_internal_entry(WireReader& in) {
     case EntryType::kUpgrade:
       return Upgrade{.version = static_cast<uint32_t>(in.varint("the cluster version"))};
   }
-  in.fail("is of an unknown ", "type");
+  in.fail("unknown ", "type");
   return DigestCheck{};
 }
 
@@ -83,10 +83,11 @@ std::string encode_internal_entry(const InternalEntry& entry) {
 InternalEntry decode_internal_entry(std::string_view bytes) {
   WireReader in(bytes);
   InternalEntry entry = parse_internal_entry(in);
-  const std::string error = !in.failed() && !in.rest().empty() ? "has bytes too many" : in.error();
+  const std::string error =
+      !in.failed() && !in.rest().empty() ? "unexpected trailing bytes" : in.error();
   if (!error.empty()) {
-    die("a log entry that holds no commands " + error +
-        "; if it was written by a later version, upgrade this node");
+    die("could not decode an internal log entry: " + error +
+        "; if it was written by a newer release, upgrade this node");
   }
   return entry;
 }
@@ -103,12 +104,12 @@ Result<DigestReport> decode_digest_report(std::string_view bytes) {
   WireReader in(bytes);
   DigestReport report;
   if (in.byte("the message's type") != static_cast<uint8_t>(SideMessageType::kDigestReport)) {
-    in.fail("is of an unknown ", "type");
+    in.fail("unknown ", "type");
   }
   report.index = in.varint("the report's index");
   report.digest = parse_digest_field(in);
   if (in.failed()) return std::unexpected(in.error());
-  if (!in.rest().empty()) return std::unexpected(std::string("has bytes too many"));
+  if (!in.rest().empty()) return std::unexpected(std::string("unexpected trailing bytes"));
   return report;
 }
 

@@ -66,7 +66,7 @@ uint64_t PayloadReader::varint() {
     value |= uint64_t{byte & 0x7fu} << shift;
     if (byte < 0x80) return value;
   }
-  die("a log entry's payload holds an overlong number");
+  die("a log entry's payload contains an overlong integer");
 }
 
 std::string_view PayloadReader::string() {

@@ -55,21 +55,23 @@ std::string Leadership::redirect(uint16_t slot) {
         return "CLUSTERDOWN this node is not a member yet: " + why;
       }
       return fmt::format(
-          "CLUSTERDOWN node {} waits to be added to a cluster: raftkv-cli members add --id {} ...",
+          "CLUSTERDOWN node {} is waiting to be added to a cluster; run 'raftkv-cli members add "
+          "--id {} ...'",
           consensus_.id(), consensus_.id());
     case MembershipState::kRemoved:
-      return fmt::format("CLUSTERDOWN node {} is not a member of the cluster any more",
+      return fmt::format("CLUSTERDOWN node {} is no longer a member of the cluster",
                          consensus_.id());
     default:
       break;
   }
   if (consensus_.leading() && consensus_.is_leader() && !transferring()) {
-    return "CLUSTERDOWN the leader can't commit, because no quorum stores its log; try again";
+    return "CLUSTERDOWN the leader cannot commit writes because too few nodes are persisting the "
+           "log; try again";
   }
   const Member* leader = other_leader();
   if (leader == nullptr) {
     const std::string refusal = consensus_.ports().why_rejected_by_members();
-    if (!refusal.empty()) return "CLUSTERDOWN no leader is known, and " + refusal;
+    if (!refusal.empty()) return "CLUSTERDOWN no leader is known: " + refusal;
     return "CLUSTERDOWN no leader is known at the moment; try again";
   }
   ++stats_.moved_replies;

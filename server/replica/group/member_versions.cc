@@ -81,13 +81,13 @@ Result<uint32_t> MemberVersions::common() const {
       std::ranges::minmax_element(all.supported, {}, [](const auto& one) { return one.second; });
   if (oldest->second == 0) {
     return std::unexpected(
-        fmt::format("TRYAGAIN node {} has not said lately which cluster versions it supports; "
-                    "start it, or remove it",
+        fmt::format("TRYAGAIN node {} has not recently reported which cluster versions it "
+                    "supports; start the node or remove it",
                     oldest->first));
   }
   if (oldest->second > all.cluster || newest->second <= all.cluster) return oldest->second;
   return std::unexpected(
-      fmt::format("ERR node {} supports only cluster version {}, and node {} supports {}; upgrade "
+      fmt::format("ERR node {} supports only cluster version {}, but node {} supports {}; upgrade "
                   "all nodes first",
                   oldest->first, oldest->second, newest->first, newest->second));
 }

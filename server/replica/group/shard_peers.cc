@@ -13,11 +13,11 @@ namespace {
 struct Envelope {
   explicit Envelope(std::string_view bytes) {
     WireReader in(bytes);
-    deployment = in.text("deployment");
+    cluster_id = in.text("cluster ID");
     to = in.varint("receiver");
     from = ShardPeer::of(in.varint("sender"));
     grant = {in.varint("generation"), in.varint("token")};
-    cluster_id = in.text("cluster id");
+    shard_id = in.text("shard ID");
     message = in.rest();
   }
   // False if the envelope is damaged.
@@ -26,11 +26,11 @@ struct Envelope {
            from.shard <= kShardsMax;
   }
 
-  std::string_view deployment;
+  std::string_view cluster_id;
   uint64_t to = 0;
   ShardPeer from;
   ShardGrant grant;
-  std::string_view cluster_id;
+  std::string_view shard_id;
   std::string_view message;
 };
 
@@ -72,12 +72,12 @@ void ShardPeers::send(uint32_t number, const Topology& topology, uint32_t shard,
                       const ShardNode& node, std::string_view message) {
   const ShardInfo& self = *topology.find(number);
   std::string envelope;
-  put_text(envelope, topology.deployment);
+  put_text(envelope, topology.cluster_id);
   put_varint(envelope, ShardPeer{shard, node.id}.id());
   put_varint(envelope, ShardPeer{number, consensus_.id()}.id());
   put_varint(envelope, self.grant.generation);
   put_varint(envelope, self.grant.token);
-  put_text(envelope, self.cluster_id);
+  put_text(envelope, self.shard_id);
   envelope += message;
   consensus_.ports().send_to_shard(node, std::move(envelope));
 }
@@ -85,19 +85,19 @@ void ShardPeers::send(uint32_t number, const Topology& topology, uint32_t shard,
 std::optional<ShardPeers::Received> ShardPeers::open(std::string_view bytes) const {
   const Envelope envelope(bytes);
   if (!envelope.is_for({shard_.number(), consensus_.id()}) || !shard_.is_connected() ||
-      envelope.deployment != shard_.topology().deployment) {
+      envelope.cluster_id != shard_.topology().cluster_id) {
     return std::nullopt;
   }
   const ShardInfo* sender = shard_.topology().find(envelope.from.shard);
-  const bool listed = sender != nullptr && sender->grant == envelope.grant &&
-                      sender->cluster_id == envelope.cluster_id;
+  const bool listed =
+      sender != nullptr && sender->grant == envelope.grant && sender->shard_id == envelope.shard_id;
   return Received{envelope.from, envelope.grant, listed, envelope.message};
 }
 
 bool ShardPeers::is_gossip_for_foreign_shard_1(std::string_view bytes) const {
   const Envelope envelope(bytes);
   if (!envelope.is_for({1, ShardPeer::of(envelope.to).node}) ||
-      envelope.deployment == shard_.topology().deployment ||
+      envelope.cluster_id == shard_.topology().cluster_id ||
       !envelope.message.starts_with(static_cast<char>(SideMessageType::kTopology))) {
     return false;
   }

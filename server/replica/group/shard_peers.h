@@ -39,7 +39,7 @@ class ShardPeers {
   void send(ShardPeer to, std::string_view message);
   void send(uint32_t shard, const ShardNode& node, std::string_view message);
   // Sends `message` to all nodes of the other shards of `topology`, as the group that it lists
-  // under `number`. This cluster need not have joined.
+  // under `number`. This shard need not have joined.
   void send_as(uint32_t number, const Topology& topology, std::string_view message);
 
   struct Received {
@@ -50,9 +50,9 @@ class ShardPeers {
     bool listed = false;
     std::string_view message;  // not empty; points into the envelope
   };
-  // Nothing if the envelope is damaged, or not for this node of this deployment.
+  // Nothing if the envelope is damaged, or not for this node of this cluster.
   std::optional<Received> open(std::string_view bytes) const;
-  // True if a shard of another deployment, which owns slots, expects its shard 1 at this address.
+  // True if a shard of another cluster, which owns slots, expects its shard 1 at this address.
   bool is_gossip_for_foreign_shard_1(std::string_view bytes) const;
 
  private:

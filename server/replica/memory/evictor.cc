@@ -34,7 +34,6 @@ bool Evictor::has_candidates() const {
   return any;
 }
 
-// Xorshift.
 bool Evictor::is_evictable(const data::Entry& entry) const {
   if (state_.shard().imports(data::key_of(entry))) return false;
   return state_.settings().eviction.policy.keys == Keys::kAll ||
@@ -42,7 +41,7 @@ bool Evictor::is_evictable(const data::Entry& entry) const {
 }
 
 Evictor::Score Evictor::score_of(const data::Entry& entry, data::TimeMs now) const {
-  if (state_.shard().hides(data::key_of(entry))) return INT64_MAX;  // the trim would delete it
+  if (state_.shard().hides(data::key_of(entry))) return INT64_MAX;  // the cleanup would delete it
   const data::AccessMeter& meter = state_.access_meter();
   switch (state_.settings().eviction.policy.order) {
     case Order::kLru:

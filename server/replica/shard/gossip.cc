@@ -181,7 +181,7 @@ void Gossip::write() {
   if (const auto import = std::exchange(abandoned_, {})) {
     const SlotSet slots =
         import->slots & shard_.record().owned() & shard_.topology().slots.slots_at(import->epoch);
-    if (!slots.empty()) write_commands({{"RAFT.SHARD", "MIGRATE", slots.text()}});
+    if (!slots.empty()) write_commands({{"RAFT.SHARD", "FENCE", slots.text()}});
   }
   if (!shard_.shares_state()) return;
   skip_lost_versions();
@@ -357,17 +357,20 @@ std::string Gossip::upgrade_obstacle(uint32_t version) const {
     if (supported == 0) {
       return fmt::format(
           "TRYAGAIN shard {} has not reported which cluster versions its nodes support; start all "
-          "of them",
+          "of its nodes",
           number);
     }
     if (raises ? supported < version : supported > version) {
       return fmt::format(
-          "TRYAGAIN shard {} supports cluster version {}, and shard {} supports {}; upgrade all "
-          "nodes of all shards first",
+          "TRYAGAIN shard {} supports cluster version {}, but shard {} supports {}; upgrade all "
+          "nodes in every shard first",
           number, supported, shard_.number(), version);
     }
     if (raises && shard_.number() == 1 && theirs->cluster_version < version)
-      return fmt::format("TRYAGAIN shard 1 finishes last, and shard {} has not finished", number);
+      return fmt::format(
+          "TRYAGAIN shard {} has not finished the upgrade yet; shard 1 must be the last shard to "
+          "finish it",
+          number);
   }
   return "";
 }

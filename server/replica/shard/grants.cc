@@ -9,7 +9,7 @@ namespace raftkv::server {
 
 std::string Grants::offer(uint32_t number, const Topology& topology) {
   if (const std::string lack = consensus_.ports().why_peers_impossible(); !lack.empty())
-    return "ERR this node can't talk to other shards: " + lack;
+    return "ERR this node cannot connect to other shards: " + lack;
   std::string error =
       shard_.validate_join({.shard = number, .topology = topology}, state_.databases().size());
   if (!error.empty()) return error;
@@ -31,11 +31,12 @@ void Grants::on_offer(const ShardPeers::Received& received, std::string_view byt
 }
 
 std::string Grants::obstacle(const Topology& proposed) const {
-  if (shard_.record().number == 0) return "ERR this cluster is not a shard; see raftkv-cli shards";
+  if (shard_.record().number == 0)
+    return "ERR sharding is not set up on this node; see 'raftkv-cli shards'";
   if (!shard_.is_connected()) return shard_.down_error();
-  if (proposed.deployment != shard_.topology().deployment) {
-    return fmt::format("ERR this shard belongs to the deployment {}, not to {}",
-                       shard_.topology().deployment, proposed.deployment);
+  if (proposed.cluster_id != shard_.topology().cluster_id) {
+    return fmt::format("ERR this shard belongs to cluster {}, not {}", shard_.topology().cluster_id,
+                       proposed.cluster_id);
   }
   for (const auto& [number, group] : proposed.shards) {
     if (std::string error = obstacle(number, group); !error.empty()) return error;
@@ -48,20 +49,23 @@ std::string Grants::obstacle(uint32_t number, const ShardInfo& group) const {
   const ShardInfo* known = topology.find(number);
   // A lost shard without slots is removed by a grant that no group holds. This shard may have that
   // grant from gossip already, and still lack a last handoff that only the lost shard can prove.
-  const bool revokes = known != nullptr && group.cluster_id.empty();
+  const bool revokes = known != nullptr && group.shard_id.empty();
   if (revokes && (number == 1 || !topology.slots.slots_of(number).empty()))
-    return fmt::format("ERR shard {} owns slots; raftkv-cli shards replace replaces it", number);
+    return fmt::format(
+        "ERR shard {} cannot be removed because it {}; use 'raftkv-cli shards replace' instead",
+        number, number == 1 ? "coordinates the cluster" : "owns slots");
   if (known != nullptr && known->grant == group.grant) return "";
-  if (number == shard_.number()) return "ERR a shard can't give its own number to another cluster";
+  if (number == shard_.number())
+    return "ERR a shard cannot assign its own shard number to another Raft group";
   if (known != nullptr && known->grant.generation >= group.grant.generation) {
     return fmt::format(
-        "ERR shard {} has been given to the cluster {} meanwhile; repeat the command", number,
-        known->cluster_id);
+        "ERR shard {} was assigned to Raft group {} in the meantime; retry the command", number,
+        known->shard_id);
   }
   if (topology.is_live(number) && gossip_.may_be_running(number)) {
     return fmt::format(
-        "INUSE shard {} still serves, or has not been silent for {} s. To replace or remove it "
-        "anyway, stop its nodes first",
+        "INUSE shard {} is still running, or was last seen less than {} s ago. To replace or "
+        "remove it anyway, stop its nodes first",
         number, kSilentShardUs / 1'000'000);
   }
   if (const auto offer = offers_.find(number);
@@ -69,8 +73,8 @@ std::string Grants::obstacle(uint32_t number, const ShardInfo& group) const {
     return incompatibility(number, offer->second);
   if (revokes) return "";
   return fmt::format(
-      "NOOFFER the new shard {} has not reached shard {}. All nodes need the same cluster secret, "
-      "and must reach each other's peer ports",
+      "NOOFFER the new shard {} has not contacted shard {}. All nodes must have the same cluster "
+      "secret and be able to reach each other's peer ports",
       number, shard_.number());
 }
 
@@ -80,14 +84,16 @@ std::string Grants::incompatibility(uint32_t number, const Offer& offer) const {
   if (offer.cluster_version < version ||
       (offer.cluster_version > version && !shard_.topology().is_live(number))) {
     return fmt::format(
-        "ERR the new shard {} has cluster version {}, and shard {} has {}. Create it with the same "
-        "release and with max_cluster_version = {}, or finish the upgrade first",
+        "ERR the new shard {} is at cluster version {}, but shard {} is at version {}. Create the "
+        "new shard using the same release and set max_cluster_version = {}, or finish the upgrade "
+        "first",
         number, offer.cluster_version, shard_.number(), version, version);
   }
   if (offer.databases == state_.database_count()) return "";
   return fmt::format(
-      "ERR the new shard {} has databases = {}, and shard {} has {}; make them equal", number,
-      offer.databases, shard_.number(), state_.database_count());
+      "ERR the new shard {} has databases = {}, but shard {} has {}; use the same value on all "
+      "shards",
+      number, offer.databases, shard_.number(), state_.database_count());
 }
 
 bool Grants::needs_confirmed_login(const Topology& proposed) const {
@@ -96,7 +102,7 @@ bool Grants::needs_confirmed_login(const Topology& proposed) const {
   for (const auto& [number, group] : proposed.shards) {
     const ShardInfo* known = shard_.topology().find(number);
     if (known != nullptr && known->grant == group.grant) continue;
-    if (group.cluster_id.empty()) return true;
+    if (group.shard_id.empty()) return true;
     changes_any = true;
     changes_first |= number == 1;
   }

@@ -21,8 +21,8 @@ class Grants {
         peers_(peers),
         gossip_(gossip) {}
 
-  // At the cluster that wants the number: sends its entry in `topology` to the other shards, which
-  // proves that it knows their secret and reaches them. Returns the error for the client, or "".
+  // At the Raft group that wants the number: sends its entry in `topology` to the other shards,
+  // which proves that it knows their secret and reaches them. Returns the client's error, or "".
   std::string offer(uint32_t number, const Topology& topology);
   // Takes the message after its type.
   void on_offer(const ShardPeers::Received& received, std::string_view bytes);

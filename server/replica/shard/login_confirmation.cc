@@ -43,7 +43,7 @@ raft::MonotonicUs LoginConfirmation::next_deadline() const {
   return attempt_->request_us > consensus_.monotonic_us() ? attempt_->request_us : UINT64_MAX;
 }
 
-// True if the users in force are those of the deployment at ShardRecord::shared_version.
+// True if the users in force are those of the cluster at ShardRecord::shared_version.
 bool LoginConfirmation::has_committed_shared_state() const {
   return shard_.down_error().empty() && state_.databases().undo().is_committed(shard_.changed_at());
 }
@@ -55,7 +55,7 @@ bool LoginConfirmation::has_caught_up(const Attempt& attempt) const {
          (attempt.shared_version && shard_.record().shared_version >= *attempt.shared_version);
 }
 
-// What this cluster has confirmed before it joined says nothing about the users of the deployment.
+// What this shard has confirmed before it joined says nothing about the users of the cluster.
 // The phase can't tell, because a follower may pass `joining` within one turn or snapshot.
 void LoginConfirmation::follow_joins() {
   if (std::exchange(shard_revision_, shard_.revision()) == shard_.revision()) return;
@@ -65,7 +65,7 @@ void LoginConfirmation::follow_joins() {
     return;
   }
   const Topology& topology = shard_.topology();
-  const std::pair joined(topology.deployment, shard_.record().self().grant);
+  const std::pair joined(topology.cluster_id, shard_.record().self().grant);
   if (std::exchange(joined_, joined) == joined) return;
   access_.confirm_logins(0);
   attempt_.reset();

@@ -76,7 +76,7 @@ class LoginConfirmation {
   uint64_t last_id_;
   std::optional<Attempt> attempt_;
   std::map<uint64_t, Request> requests_;  // by ShardPeer::id()
-  // The deployment, and this shard's grant, of the last JOIN that has replaced its users.
+  // The cluster ID, and this shard's grant, of the last JOIN that has replaced its users.
   std::pair<std::string, ShardGrant> joined_;
   uint64_t shard_revision_ = 0;  // ShardState::revision() at the last follow_joins()
 };

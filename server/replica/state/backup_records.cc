@@ -131,10 +131,11 @@ void BackupRecords::add_verification(Record& record, Args args, uint64_t now_us)
   const uint64_t age_s = (began_us - std::min(restored_us, began_us)) / kUsPerSecond;
   record.failure = args[5];
   if (record.failure.empty() && current && restored_us < record.restorable_us) {
-    record.failure = "the archive has lost its newest writes";
+    record.failure = "the most recent writes are missing from the archive";
   } else if (record.failure.empty() && record.max_age_s != 0 && age_s > record.max_age_s) {
-    record.failure = fmt::format("its newest state was {} s old, and only {} s are allowed", age_s,
-                                 record.max_age_s);
+    record.failure =
+        fmt::format("the latest restorable state was {} s old, exceeding the limit of {} s", age_s,
+                    record.max_age_s);
   }
   if (current) record.restorable_us = restored_us;
   if (record.failure.empty()) {
@@ -145,7 +146,7 @@ void BackupRecords::add_verification(Record& record, Args args, uint64_t now_us)
   }
 }
 
-BackupsStatus BackupRecords::status(uint64_t now_us, std::string_view cluster_id) const {
+BackupsStatus BackupRecords::status(uint64_t now_us, std::string_view shard_id) const {
   const auto age_s = [now_us](uint64_t time_us) -> std::optional<uint64_t> {
     if (time_us == 0) return std::nullopt;
     return (now_us - std::min(time_us, now_us)) / kUsPerSecond;
@@ -158,7 +159,7 @@ BackupsStatus BackupRecords::status(uint64_t now_us, std::string_view cluster_id
                      .problem = record.problem,
                      .failure = record.failure,
                      .problem_age_s = age_s(record.problem_us).value_or(0)});
-    if (!record.archive.empty() && !record.archive.ends_with(cluster_id)) continue;
+    if (!record.archive.empty() && !record.archive.ends_with(shard_id)) continue;
     backup.age_s = age_s(record.restorable_us);
     backup.verified_age_s = age_s(record.verified_us);
     backup.gaps = record.gaps;

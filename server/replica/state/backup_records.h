@@ -30,9 +30,9 @@ class BackupRecords final : public storage::SnapshotPart {
 
   // Executes a subcommand whose arguments are valid. All times are those of the log's clock.
   void run(StateOperation operation, DataContext& context, uint64_t now_us);
-  // An archive of another cluster than `cluster_id`, as after --force_new_cluster, restores
+  // An archive of another cluster than `shard_id`, as after --force_new_cluster, restores
   // nothing.
-  BackupsStatus status(uint64_t now_us, std::string_view cluster_id) const;
+  BackupsStatus status(uint64_t now_us, std::string_view shard_id) const;
   data::Keyspace::Digest digest() const;
 
  private:

@@ -25,11 +25,11 @@ void ImportState::begin(DataContext& context, bool empty) {
   if (args.size() > kImportPreviousAt) {
     if (!is_writer_or_reply(context, args[kImportPreviousAt])) return;
   } else if (active()) {
-    return context.reply.error("ERR an import from " + values_.source + " has begun already");
+    return context.reply.error("ERR an import from " + values_.source + " is already in progress");
   } else if (!empty) {
     return context.reply.error(
-        "ERR an import needs a cluster without keys and function libraries; FLUSHALL and FUNCTION "
-        "FLUSH delete them");
+        "ERR an import requires a cluster with no keys or function libraries; delete them with "
+        "FLUSHALL and FUNCTION FLUSH");
   }
   change(context, {.token = std::string(args[kImportTokenAt]),
                    .source = std::string(args[kImportSourceAt]),
@@ -50,8 +50,7 @@ void ImportState::apply(DataContext& context) {
   if (!is_writer_or_reply(context, args[kImportTokenAt])) return;
   const auto sequence = static_cast<uint64_t>(parse_integer(args[kImportSequenceAt]).value_or(0));
   if (sequence > values_.sequence + 1) {
-    return context.reply.error(
-        fmt::format("OUTOFORDER the next batch is {}", values_.sequence + 1));
+    return context.reply.error(fmt::format("OUTOFORDER expected batch {}", values_.sequence + 1));
   }
   if (sequence > values_.sequence) {
     change(context, {.token = values_.token,
@@ -81,7 +80,7 @@ void ImportState::reply_status(DataContext& context) const {
 
 bool ImportState::is_writer_or_reply(DataContext& context, std::string_view token) const {
   if (active() && token == values_.token) return true;
-  context.reply.error(active() ? "NOIMPORT another client has taken the import over"
+  context.reply.error(active() ? "NOIMPORT another client has taken over the import"
                                : "NOIMPORT the cluster is not in import mode");
   return false;
 }
@@ -107,7 +106,7 @@ Result<ImportState> ImportState::decode(std::string_view bytes) {
   std::array<std::string_view, 4> lines;
   for (std::string_view& line : lines) {
     const size_t end = bytes.find('\n');
-    if (end == std::string_view::npos) return std::unexpected("it is cut off");
+    if (end == std::string_view::npos) return std::unexpected("the data is truncated");
     line = bytes.substr(0, end);
     bytes.remove_prefix(end + 1);
   }
@@ -116,7 +115,7 @@ Result<ImportState> ImportState::decode(std::string_view bytes) {
             .source = std::string(lines[1]),
             .progress = std::string(bytes)};
   if (!parse_number(lines[2], values.sequence) || !parse_number(lines[3], values.changed_ms)) {
-    return std::unexpected("a number is damaged");
+    return std::unexpected("invalid sequence number or timestamp");
   }
   return state;
 }

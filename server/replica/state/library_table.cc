@@ -70,7 +70,7 @@ std::vector<storage::SnapshotPart::Code> LibraryTable::library_codes() const {
 Result<LibraryTable> LibraryTable::decode(std::string_view bytes,
                                           const std::vector<std::string>& codes) {
   if (bytes.empty() || bytes.front() != kLibrariesVersion) {
-    return std::unexpected(std::string("their version is not known here; upgrade this node"));
+    return std::unexpected(std::string("unsupported format version; upgrade this node"));
   }
   bytes.remove_prefix(1);
   std::map<std::string, const std::string*, std::less<>> by_sha;
@@ -78,15 +78,15 @@ Result<LibraryTable> LibraryTable::decode(std::string_view bytes,
   LibraryTable table;
   while (!bytes.empty()) {
     const auto code = by_sha.find(bytes.substr(0, kShaBytes));
-    if (code == by_sha.end()) return std::unexpected(std::string("the code of one is missing"));
+    if (code == by_sha.end()) return std::unexpected(std::string("a library's code is missing"));
     bytes.remove_prefix(kShaBytes);
     auto functions = decode_functions(bytes);
     auto head = lua::read_library_head(*code->second);
-    if (!functions || !head) return std::unexpected(std::string("one of them can't be read"));
+    if (!functions || !head) return std::unexpected(std::string("could not decode a library"));
     table.libraries_.put(make_library(std::move(*head), *code->second, std::move(*functions)));
   }
   if (table.libraries_.all().size() != codes.size()) {
-    return std::unexpected(std::string("there is code that belongs to none"));
+    return std::unexpected(std::string("found code that does not belong to any library"));
   }
   return table;
 }

@@ -27,12 +27,14 @@ void open_session(OnceTable& table, Args args, uint64_t now_us, uint32_t shard,
   }
   const std::string full =
       table.count() >= record->sessions_max
-          ? fmt::format("{} sessions are open, as many as --sessions_max allows", table.count())
-          : fmt::format("the open sessions take {} bytes, as many as --sessions_bytes_max allows",
-                        table.bytes());
+          ? fmt::format("the number of open sessions ({}) has reached --sessions_max",
+                        table.count())
+          : fmt::format(
+                "the memory used by open sessions ({} bytes) has reached --sessions_bytes_max",
+                table.bytes());
   reply.error(
-      fmt::format("MAXSESSIONS {}; close some with RAFT.SESSION CLOSE, give them a shorter "
-                  "TTL, or raise the limit on every node",
+      fmt::format("MAXSESSIONS {}; close sessions with RAFT.SESSION CLOSE, use a shorter TTL, or "
+                  "increase the limit on every node",
                   full));
 }
 
@@ -65,26 +67,26 @@ std::string once_verdict_error(const OnceCall& call, const OnceTable::Answer& an
   switch (answer.verdict) {
     case Verdict::kReplyGone:
       return fmt::format(
-          "REPLYGONE command {} of session {} was executed, but its reply is no longer kept "
-          "(--session_replies, --session_reply_bytes, --sessions_bytes_max)",
+          "REPLYGONE command {} of session {} was executed, but its reply is no longer available. "
+          "A session keeps at most 1024 replies, subject to --session_reply_bytes and "
+          "--sessions_bytes_max",
           call.sequence, call.session);
     case Verdict::kAcked:
       return fmt::format(
-          "ACKED command {} of session {} is below {}, the lowest that its client said with ACK to "
-          "need; whether it was executed is no longer known, and it is not executed now",
+          "ACKED command {} of session {} has already been acknowledged (ACK {}); this attempt was "
+          "not executed, and the outcome of any earlier attempt is no longer known",
           call.sequence, call.session, answer.acked);
     case Verdict::kTooManyGaps:
       return fmt::format(
-          "SEQGAPS command {} of session {} is not executed: more than {} ranges of its numbers "
-          "were left out "
-          "or refused with WRONGSHARD, or --sessions_bytes_max has no room for more; send the "
-          "missing numbers, or "
-          "release them with ACK",
+          "SEQGAPS command {} of session {} was not executed because there are too many gaps in "
+          "the session's sequence numbers (at most {}, or fewer if --sessions_bytes_max is "
+          "reached). Gaps are numbers that were skipped or refused with WRONGSHARD. Send the "
+          "missing commands, or release their numbers with ACK",
           call.sequence, call.session, OnceTable::kGapsMax);
     default:
       return fmt::format(
-          "NOSESSION session {} is not open: it has expired, was closed, or never was; command {} "
-          "is not executed now, and whether an earlier attempt was is unknown",
+          "NOSESSION session {} has expired, was closed, or never existed; command {} was not "
+          "executed this time, and the outcome of any earlier attempt is unknown",
           call.session, call.sequence);
   }
 }
@@ -140,7 +142,8 @@ void StateMachine::run_operation(const CommandSpec& spec, DataContext& context) 
     case StateOperation::kEndImport:
       if (shard_.imports_slots()) {
         return context.reply.error(
-            "ERR this shard is importing slots; raftkv-cli shards abort cancels the import");
+            "ERR this shard is importing slots; to cancel the import, run 'raftkv-cli shards "
+            "abort'");
       }
       [[fallthrough]];
     case StateOperation::kApplyImport:
@@ -163,8 +166,8 @@ bool StateMachine::has_foreign_key(const WrappedCommand& command) const {
 std::string StateMachine::wrong_shard_reply(const WrappedCommand& command) const {
   const uint16_t slot = command_slot(*command.spec, command.args);
   return fmt::format(
-      "-WRONGSHARD {} {} this number is used up, and has changed nothing; send the command to "
-      "that shard, in a session of its own\r\n",
+      "-WRONGSHARD {} {} the slot belongs to another shard; send the command to that shard in a "
+      "separate session. No changes were made, and this sequence number cannot be reused\r\n",
       slot, shard_.topology().slots.at(slot).shard);
 }
 

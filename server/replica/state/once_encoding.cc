@@ -25,7 +25,7 @@ constexpr char kVersion = 1;
 constexpr uint64_t kSequenceMax = INT64_MAX;  // the largest that admission accepts
 
 std::unexpected<Error> damaged_sessions_error(std::string_view what) {
-  return std::unexpected<Error>(fmt::format("the table of sessions is damaged: {}", what));
+  return std::unexpected<Error>(fmt::format("the session table is damaged: {}", what));
 }
 
 }  // namespace
@@ -154,10 +154,10 @@ Result<OnceTable::OnceSession> OnceTable::OnceSession::decode(Reader& reader) {
   session.next = reader.number();
   session.owner = reader.number();
   if (session.protocol != resp::Protocol::kResp2 && session.protocol != resp::Protocol::kResp3) {
-    return damaged_sessions_error("an unknown protocol");
+    return damaged_sessions_error("unknown protocol version");
   }
   if (session.acked == 0 || session.acked > session.next || session.next > kSequenceMax + 1) {
-    return damaged_sessions_error("its bounds are mixed up");
+    return damaged_sessions_error("inconsistent sequence number bounds");
   }
   for (Ranges* ranges : {&session.gaps, &session.refused}) {
     uint64_t free_from = session.acked;
@@ -165,7 +165,7 @@ Result<OnceTable::OnceSession> OnceTable::OnceSession::decode(Reader& reader) {
       const uint64_t first = reader.number();
       const uint64_t last = reader.number();
       if (first < free_from || last < first || last >= session.next)
-        return damaged_sessions_error("a gap lies wrong");
+        return damaged_sessions_error("invalid sequence number gap");
       ranges->emplace_hint(ranges->end(), first, last);
       free_from = last + (ranges == &session.gaps ? 2 : 1);
     }
@@ -174,28 +174,29 @@ Result<OnceTable::OnceSession> OnceTable::OnceSession::decode(Reader& reader) {
     const uint64_t sequence = reader.number();
     const std::string_view reply = reader.bytes(reader.number());
     if (sequence < session.acked || !session.was_executed(sequence)) {
-      return damaged_sessions_error("a reply to what was not executed");
+      return damaged_sessions_error("reply stored for a command that was not executed");
     }
     session.replies.push_back({sequence, std::string(reply)});
     session.reply_bytes += reply.size();
     if (!session.by_sequence.emplace(sequence, std::prev(session.replies.end())).second) {
-      return damaged_sessions_error("two replies to one command");
+      return damaged_sessions_error("duplicate reply for a command");
     }
   }
   if (std::max(session.gaps.size(), session.refused.size()) > kGapsMax ||
       session.replies.size() > session.replies_max ||
       session.reply_bytes > session.reply_bytes_max) {
-    return damaged_sessions_error("more than the limits allow");
+    return damaged_sessions_error("a session exceeds its limits");
   }
   return session;
 }
 
 Result<OnceTable> OnceTable::decode(std::string_view bytes) {
-  if (bytes.empty()) return damaged_sessions_error("there is none");
+  if (bytes.empty()) return damaged_sessions_error("the data is empty");
   if (bytes.front() != kVersion) {
-    return std::unexpected(fmt::format(
-        "the table of sessions has version {}, this program knows up to {}; upgrade this node",
-        static_cast<int>(bytes.front()), static_cast<int>(kVersion)));
+    return std::unexpected(
+        fmt::format("the session table has format version {}, but this release supports only "
+                    "versions up to {}; upgrade this node",
+                    static_cast<int>(bytes.front()), static_cast<int>(kVersion)));
   }
   OnceTable table;
   Reader reader(bytes.substr(1));
@@ -206,17 +207,17 @@ Result<OnceTable> OnceTable::decode(std::string_view bytes) {
     auto session = OnceSession::decode(reader);
     if (reader.failed()) break;
     if (!session) return std::unexpected(std::move(session.error()));
-    if (id == 0 || id > table.last_id_) return damaged_sessions_error("the number of a session");
+    if (id == 0 || id > table.last_id_) return damaged_sessions_error("invalid session ID");
     const auto [at, added] = table.sessions_.try_emplace(id, *std::move(session));
-    if (!added) return damaged_sessions_error("a session comes twice");
+    if (!added) return damaged_sessions_error("duplicate session ID");
     table.by_expiry_.insert(expiry_key_of(*at));
     if (!at->second.replies.empty()) table.sessions_with_replies_.insert(expiry_key_of(*at));
     table.bytes_ += at->second.memory();
     table.range_count_ += at->second.range_count();
     ++table.counts_by_owner_[at->second.owner];
   }
-  if (reader.failed()) return damaged_sessions_error("it is cut off");
-  if (!reader.done()) return damaged_sessions_error("bytes after its end");
+  if (reader.failed()) return damaged_sessions_error("the data is truncated");
+  if (!reader.done()) return damaged_sessions_error("unexpected trailing bytes");
   return table;
 }
 

@@ -108,7 +108,7 @@ void ScriptTable::abandon_scan() {
 
 Result<ScriptTable> ScriptTable::decode(std::string_view bytes) {
   if (bytes.empty() || bytes.front() != kScriptsVersion) {
-    return std::unexpected(std::string("its version is not known here; upgrade this node"));
+    return std::unexpected(std::string("unsupported format version; upgrade this node"));
   }
   bytes.remove_prefix(1);
   ScriptTable table;
@@ -116,16 +116,16 @@ Result<ScriptTable> ScriptTable::decode(std::string_view bytes) {
   for (uint64_t count = consume_uint64(bytes); count > 0; --count) {
     const uint64_t order = consume_uint64(bytes);
     const uint64_t size = consume_uint64(bytes);
-    if (size > bytes.size()) return std::unexpected(std::string("it is cut off"));
+    if (size > bytes.size()) return std::unexpected(std::string("the data is truncated"));
     if (order > table.last_order_ || (order != 0 && table.evaluated_.contains(order))) {
-      return std::unexpected(std::string("the order of its scripts is mixed up"));
+      return std::unexpected(std::string("invalid script order"));
     }
     const std::string_view source = take(bytes, size);
     std::string sha = lua::sha1_hex(source);
-    if (table.scripts_.contains(sha)) return std::unexpected(std::string("a script comes twice"));
+    if (table.scripts_.contains(sha)) return std::unexpected(std::string("duplicate script"));
     table.put(std::move(sha), {std::make_shared<const std::string>(source), order});
   }
-  if (!bytes.empty()) return std::unexpected(std::string("bytes after its end"));
+  if (!bytes.empty()) return std::unexpected(std::string("unexpected trailing bytes"));
   return table;
 }
 

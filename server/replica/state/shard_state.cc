@@ -29,9 +29,9 @@ void end_slot_import(ShardRecord& record, DataContext& context, ImportState& imp
 
 // --- what follows from the record ----------------------------------------------------------------
 
-void ShardState::set_identity(uint32_t number, std::string cluster_id) {
+void ShardState::set_identity(uint32_t number, std::string shard_id) {
   configured_number_ = number;
-  cluster_id_ = std::move(cluster_id);
+  shard_id_ = std::move(shard_id);
   refresh();
 }
 
@@ -41,8 +41,8 @@ ShardPhase ShardState::find_phase() const {
     return configured_number_ == 1 && !disputed_ ? ShardPhase::kSingle : ShardPhase::kWaiting;
   }
   const ShardInfo& self = record_.self();
-  // --force_new_cluster keeps the record, but changes the cluster id.
-  if (record_.detached || (!cluster_id_.empty() && self.cluster_id != cluster_id_))
+  // --force_new_cluster keeps the record, but changes the shard ID.
+  if (record_.detached || (!shard_id_.empty() && self.shard_id != shard_id_))
     return ShardPhase::kDetached;
   if (self.left) return ShardPhase::kLeft;
   return disputed_ || record_.shared_version < record_.required_version ? ShardPhase::kJoining
@@ -59,38 +59,41 @@ void ShardState::refresh() {
     ++losses_;
   }
   const SlotSet kept = owned_ | record_.importing;
-  if (!(std::exchange(kept_, kept) - kept).empty()) ++trims_;
+  if (!(std::exchange(kept_, kept) - kept).empty()) ++cleanups_;
 }
 
 std::string ShardState::down_error() const {
   switch (phase_) {
     case ShardPhase::kWaiting:
       if (disputed_) {
-        return "CLUSTERDOWN other shards expect their shard 1 at this address, and this is another "
-               "cluster; see raftkv-cli doctor";
+        return "CLUSTERDOWN another cluster has this node's address registered for its shard 1; "
+               "run 'raftkv-cli doctor'";
       }
-      return fmt::format("CLUSTERDOWN shard {} waits for raftkv-cli shards create, add or replace",
-                         configured_number_);
+      return fmt::format(
+          "CLUSTERDOWN shard {} has not joined a cluster yet; run 'raftkv-cli shards create', "
+          "'raftkv-cli shards add' or 'raftkv-cli shards replace'",
+          configured_number_);
     case ShardPhase::kDetached:
       if (record_.replaced) {
         return fmt::format(
-            "CLUSTERDOWN shard {} was replaced or removed, and these are its former nodes; connect "
-            "to another shard",
+            "CLUSTERDOWN shard {} was replaced or removed, so this node is no longer part of the "
+            "cluster; connect to another shard",
             number());
       }
       return fmt::format(
-          "CLUSTERDOWN shard {} was restored, and waits for raftkv-cli shards create, "
-          "or shards replace",
+          "CLUSTERDOWN shard {} was restored and has not rejoined a cluster yet; run 'raftkv-cli "
+          "shards create' or 'raftkv-cli shards replace'",
           number());
     case ShardPhase::kJoining:
       if (disputed_) {
         return fmt::format(
-            "CLUSTERDOWN shard {} hears none of its shards, and another cluster reports that it "
-            "was replaced",
+            "CLUSTERDOWN shard {} has no contact with the other shards, and an unknown Raft group "
+            "reports that this shard was replaced",
             number());
       }
       return fmt::format(
-          "CLUSTERDOWN shard {} waits for the users, functions and settings of the other shards",
+          "CLUSTERDOWN shard {} is waiting to receive users, functions and settings from the other "
+          "shards",
           number());
     default:
       return "";
@@ -105,42 +108,46 @@ std::string ShardState::redirect(uint16_t slot) const {
 
 std::string ShardState::validate_join(const ShardCall& call, size_t keys) const {
   const ShardInfo* listed = call.topology.find(call.shard);
-  if (listed == nullptr || listed->left || listed->cluster_id != cluster_id_) {
-    return fmt::format("ERR the topology does not list this cluster, {}, as shard {}", cluster_id_,
+  if (listed == nullptr || listed->left || listed->shard_id != shard_id_) {
+    return fmt::format("ERR the topology does not list this Raft group ({}) as shard {}", shard_id_,
                        call.shard);
   }
   if (call.shard != configured_number_ && call.shard != number()) {
-    return fmt::format("ERR this cluster has the setting shard = {}, so it can't be shard {}",
-                       configured_number_, call.shard);
+    return fmt::format(
+        "ERR this shard is configured with shard = {}, so it cannot join as shard {}",
+        configured_number_, call.shard);
   }
   const bool rejoins =
-      call.shard == record_.number && call.topology.deployment == topology().deployment;
+      call.shard == record_.number && call.topology.cluster_id == topology().cluster_id;
   if (phase_ == ShardPhase::kJoining || phase_ == ShardPhase::kServing) {
     if (rejoins && listed->grant == record_.self().grant) return "";  // a retry
-    return fmt::format("ERR this cluster is shard {} of the deployment {} already", number(),
-                       topology().deployment);
+    return fmt::format("ERR this shard has already joined as shard {} of cluster {}", number(),
+                       topology().cluster_id);
   }
   if (rejoins && listed->grant <= record_.self().grant && phase_ != ShardPhase::kSingle)
-    return "ERR this grant has been used already; raftkv-cli shards replace obtains a new one";
+    return "ERR this authorization to join has already been used; run 'raftkv-cli shards replace' "
+           "to obtain a new one";
   const SlotSet slots = call.topology.slots.slots_of(call.shard);
   if (record_.is_alone() && keys != 0 && slots != SlotSet::all()) {
     return fmt::format(
-        "ERR this cluster has {}, so it can only be shard 1, with all slots; raftkv-cli "
-        "shards add and rebalance then spread the keys",
+        "ERR this shard contains {}, so it can only join as shard 1 and must own all slots. To "
+        "distribute the keys afterwards, run 'raftkv-cli shards add' and 'raftkv-cli shards "
+        "rebalance'",
         plural(keys, "key"));
   }
-  if (record_.trimming && !(slots - kept_).empty())
-    return "TRYAGAIN this shard is still deleting the keys of slots that it has handed off";
+  if (record_.cleaning && !(slots - kept_).empty())
+    return "TRYAGAIN this shard is still cleaning up keys from slots that were moved to another "
+           "shard";
   return "";
 }
 
 // A shard whose clock is behind the source's would show keys that have expired there. And slots
-// that come without an import, from a replaced shard, may have keys that wait for the trim.
+// that come without an import, from a replaced shard, may have keys that wait for the cleanup.
 bool ShardState::must_delay(const Topology& merged, int64_t unix_ms) const {
   const SlotSet gained = merged.slots.slots_of(record_.number) - owned_;
   if (gained.empty()) return false;
   return merged.slots.newest(gained).handoff_ms > unix_ms ||
-         (record_.trimming && !(gained - kept_).empty());
+         (record_.cleaning && !(gained - kept_).empty());
 }
 
 data::Keyspace::Digest ShardState::digest() const {
@@ -156,23 +163,23 @@ void ShardState::run(StateOperation operation, DataContext& context, ImportState
   const ShardCall call = parse_shard_call(operation, context.args);
   if (operation == StateOperation::kJoinShard) return join(call, context, import);
   if (record_.number == 0)
-    return context.reply.error("ERR this cluster is not a shard; see raftkv-cli shards");
+    return context.reply.error("ERR sharding is not set up on this node; see 'raftkv-cli shards'");
   ShardRecord next = record_;
   switch (operation) {
     case StateOperation::kGrantShards:
       return grant(call.topology, context);
     case StateOperation::kLearnTopology:
       return learn(call.topology, context, import);
-    case StateOperation::kMigrateSlots:
+    case StateOperation::kFenceSlots:
       return migrate(call.slots, context);
     case StateOperation::kImportSlots:
       return begin_import(call, context, import);
     case StateOperation::kHandOffSlots:
       return hand_off(call, context);
-    case StateOperation::kLeaveDeployment:
+    case StateOperation::kLeaveCluster:
       return leave(context);
-    case StateOperation::kEndTrim:
-      next.trimming = false;
+    case StateOperation::kEndCleanup:
+      next.cleaning = false;
       break;
     case StateOperation::kSetSharedVersion:
       next.shared_version = call.shared_version;
@@ -192,7 +199,7 @@ void ShardState::run(StateOperation operation, DataContext& context, ImportState
 void ShardState::join(const ShardCall& call, DataContext& context, ImportState& import) {
   if (import.active() && !imports_slots()) {
     return context.reply.error(
-        "ERR this cluster is in import mode; finish raftkv-cli migrate first");
+        "ERR this shard is in import mode; complete or abort the migration first");
   }
   ShardRecord next = record_;
   if (imports_slots()) end_slot_import(next, context, import);
@@ -209,9 +216,9 @@ void ShardState::join(const ShardCall& call, DataContext& context, ImportState& 
 }
 
 void ShardState::learn(const Topology& other, DataContext& context, ImportState& import) {
-  if (other.deployment != topology().deployment) {
-    return context.reply.error(fmt::format("ERR this shard belongs to the deployment {}, not to {}",
-                                           topology().deployment, other.deployment));
+  if (other.cluster_id != topology().cluster_id) {
+    return context.reply.error(fmt::format("ERR this shard belongs to cluster {}, not {}",
+                                           topology().cluster_id, other.cluster_id));
   }
   ShardRecord next = record_;
   next.topology.merge(other);
@@ -236,8 +243,8 @@ void ShardState::grant(const Topology& other, DataContext& context) {
 
 void ShardState::migrate(const SlotSet& slots, DataContext& context) {
   if (const SlotSet foreign = slots - owned_; !foreign.empty()) {
-    return context.reply.error(fmt::format("ERR shard {} does not own the slots {}", record_.number,
-                                           quoted_slots(foreign)));
+    return context.reply.error(fmt::format("ERR shard {} does not own these slots: {}",
+                                           record_.number, quoted_slots(foreign)));
   }
   ShardRecord next = record_;
   SlotOwner owner = topology().slots.newest(slots);
@@ -256,15 +263,17 @@ void ShardState::begin_import(const ShardCall& call, DataContext& context, Impor
   }
   if (!(call.slots - topology().slots.slots_at(call.epoch)).empty() ||
       !(call.slots & owned_).empty()) {
-    return reply.error("STALEEPOCH these slots have another epoch, or belong to this shard");
+    return reply.error(
+        "STALEEPOCH these slots have a different epoch or already belong to this shard");
   }
-  if (topology().find(record_.number)->left) return reply.error("ERR this shard has left");
+  if (topology().find(record_.number)->left)
+    return reply.error("ERR this shard has left the cluster");
   if (import.active()) {
     return reply.error(
-        fmt::format("ERR shard {} is importing from {} already", record_.number, import.source()));
+        fmt::format("ERR shard {} is already importing from {}", record_.number, import.source()));
   }
-  if (record_.trimming)
-    return reply.error("TRYAGAIN this shard is still deleting the keys of an earlier migration");
+  if (record_.cleaning)
+    return reply.error("TRYAGAIN this shard is still cleaning up after an earlier slot move");
   ShardRecord next = record_;
   next.importing = call.slots;
   next.import_epoch = call.epoch;
@@ -276,11 +285,11 @@ void ShardState::begin_import(const ShardCall& call, DataContext& context, Impor
 
 void ShardState::hand_off(const ShardCall& call, DataContext& context) {
   if (!(call.slots - (owned_ & topology().slots.slots_at(call.epoch))).empty())
-    return context.reply.error("STALEEPOCH these slots have another epoch or owner by now");
+    return context.reply.error("STALEEPOCH the epoch or owner of these slots has changed");
   const ShardInfo* target = topology().find(call.shard);
   if (target == nullptr || target->left || call.shard == record_.number) {
     return context.reply.error(
-        fmt::format("ERR shard {} is not another shard of this deployment", call.shard));
+        fmt::format("ERR target shard {} must be a different shard in this cluster", call.shard));
   }
   // The keys are at the group that the mover has written to, and not at its replacement.
   if (target->grant.token != call.grant_token)
@@ -295,10 +304,11 @@ void ShardState::hand_off(const ShardCall& call, DataContext& context) {
 
 // Only the shard's own log can decide this: another shard may not know of its latest import.
 void ShardState::leave(DataContext& context) {
-  if (record_.number == 1) return context.reply.error("ERR shard 1 can't be removed");
+  if (record_.number == 1) return context.reply.error("ERR shard 1 cannot be removed");
   if (!kept_.empty()) {
-    return context.reply.error(fmt::format("ERR shard {} still owns or imports the slots {}",
-                                           record_.number, quoted_slots(kept_)));
+    return context.reply.error(
+        fmt::format("ERR shard {} still owns or is importing these slots: {}", record_.number,
+                    quoted_slots(kept_)));
   }
   ShardRecord next = record_;
   ShardInfo& self = next.topology.shards.at(next.number);
@@ -318,10 +328,10 @@ void ShardState::count_shared_change(bool of_users, data::UndoLog& undo) {
   change(std::move(next), undo);
 }
 
-// Like change(), and begins a trim if the shard loses slots that it has owned or imported.
+// Like change(), and begins a cleanup if the shard loses slots that it has owned or imported.
 void ShardState::change_slots(ShardRecord next, DataContext& context) {
   const bool loses = !(kept_ - (next.owned() | next.importing)).empty();
-  next.trimming |= loses && context.databases.size() != 0;
+  next.cleaning |= loses && context.databases.size() != 0;
   change(std::move(next), context.databases.undo());
 }
 

@@ -1,5 +1,5 @@
-// This shard's place in its deployment, as replicated state (docs/internals/shards.md). A cluster
-// that has never joined a deployment has none, and owns all slots. Loop thread only.
+// This shard's place in its cluster, as replicated state (docs/internals/shards.md). A shard that
+// has never run RAFT.SHARD JOIN has none, and owns all slots. Loop thread only.
 #pragma once
 
 #include <cstddef>
@@ -32,20 +32,20 @@ class ShardState final : public storage::SnapshotPart {
   bool owns(uint16_t slot) const { return owned_.contains(slot); }
   bool imports_slots() const { return record_.import_epoch != 0; }
   // True if the keyspace may have keys of slots that this shard does not own.
-  bool has_hidden_keys() const { return record_.trimming || imports_slots(); }
+  bool has_hidden_keys() const { return record_.cleaning || imports_slots(); }
   bool hides(std::string_view key) const { return has_hidden_keys() && !owns(key_slot(key)); }
   bool imports(std::string_view key) const {
     return imports_slots() && record_.importing.contains(key_slot(key));
   }
-  // Null if this cluster has never joined a deployment.
+  // Null if this shard has never run RAFT.SHARD JOIN.
   const SlotSet* owned_slots() const { return record_.number != 0 ? &owned_ : nullptr; }
   // Null unless has_hidden_keys().
   const SlotSet* visible_slots() const { return has_hidden_keys() ? &owned_ : nullptr; }
 
   // --- these also depend on this node, so they only decide which commands it executes
 
-  // `number`: the setting `shard`. `cluster_id`: empty while it is not known.
-  void set_identity(uint32_t number, std::string cluster_id);
+  // `number`: the setting `shard`. `shard_id`: empty while it is not known.
+  void set_identity(uint32_t number, std::string shard_id);
   // See Gossip::is_disputed(). The node serves no keys meanwhile.
   void set_disputed(bool disputed) {
     if (std::exchange(disputed_, disputed) != disputed) refresh();
@@ -65,7 +65,7 @@ class ShardState final : public storage::SnapshotPart {
   // Empty if the leader may execute RAFT.SHARD JOIN; else the error. `keys`: how many it has.
   std::string validate_join(const ShardCall& call, size_t keys) const;
   // True if the shard can't adopt `merged` yet, because it would gain slots too early. `unix_ms`:
-  // the cluster's time.
+  // this shard's time.
   bool must_delay(const Topology& merged, int64_t unix_ms) const;
 
   // The position in the undo log after the last change, also of the shared state.
@@ -73,10 +73,10 @@ class ShardState final : public storage::SnapshotPart {
   // ShardRecord::shared_version without the changes in flight.
   uint64_t committed_shared_version() const { return committed_shared_version_; }
   // These counters only grow, also in a rollback: with each change of record(); if slots are no
-  // longer served; and if more keys may have to be trimmed.
+  // longer served; and if more keys may have to be cleaned up.
   uint64_t revision() const { return revision_; }
   uint64_t losses() const { return losses_; }
-  uint64_t trims() const { return trims_; }
+  uint64_t cleanups() const { return cleanups_; }
   // The slots that were not served at some time since the last call, although they were before.
   SlotSet take_lost_slots() { return std::exchange(lost_, {}); }
 
@@ -108,13 +108,13 @@ class ShardState final : public storage::SnapshotPart {
   ShardPhase phase_ = ShardPhase::kSingle;
   ShardRecord record_;
   uint32_t configured_number_ = 1;
-  std::string cluster_id_;
+  std::string shard_id_;
   bool disputed_ = false;
   data::UndoLog::Position changed_at_ = 0;
   uint64_t committed_shared_version_ = 0;
   uint64_t revision_ = 0;
   uint64_t losses_ = 0;
-  uint64_t trims_ = 0;
+  uint64_t cleanups_ = 0;
   SlotSet lost_;
   // These follow from the fields above; each command looks at them.
   SlotSet owned_ = SlotSet::all();

@@ -38,7 +38,7 @@ Result<SharedSettings> SharedSettings::decode(std::string_view bytes) {
   SharedSettings settings;
   while (!bytes.empty()) {
     const size_t end = bytes.find('\n');
-    if (end == std::string_view::npos) return std::unexpected(std::string("they are cut off"));
+    if (end == std::string_view::npos) return std::unexpected(std::string("the data is truncated"));
     const std::string_view line = bytes.substr(0, end);
     bytes.remove_prefix(end + 1);
     const size_t blank = line.find(' ');
@@ -46,7 +46,7 @@ Result<SharedSettings> SharedSettings::decode(std::string_view bytes) {
     const bool known =
         blank != std::string_view::npos && std::ranges::find(names(), name) != names().end();
     if (!known || !settings.set(name, line.substr(blank + 1))) {
-      return std::unexpected("this version does not know '" + std::string(line) +
+      return std::unexpected("this release does not support '" + std::string(line) +
                              "'; upgrade this node");
     }
   }

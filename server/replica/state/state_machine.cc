@@ -44,55 +44,62 @@ Result<LoadedState> decode_loaded_state(storage::LoadedSnapshot snapshot) {
     if (name == ScriptTable::kName) {
       auto scripts = ScriptTable::decode(bytes);
       if (!scripts)
-        return std::unexpected("the snapshot's scripts are damaged: " + scripts.error().text);
+        return std::unexpected("could not load the snapshot's scripts: " + scripts.error().text);
       state.scripts = *std::move(scripts);
       continue;
     }
     if (name == LibraryTable::kName) {
       auto libraries = LibraryTable::decode(bytes, snapshot.libraries);
       if (!libraries) {
-        return std::unexpected("the snapshot's libraries are damaged: " + libraries.error().text);
+        return std::unexpected("could not load the snapshot's function libraries: " +
+                               libraries.error().text);
       }
       state.libraries = *std::move(libraries);
       continue;
     }
     if (name == SharedSettings::kName) {
       auto settings = SharedSettings::decode(bytes);
-      if (!settings) return std::unexpected("the snapshot's settings: " + settings.error().text);
+      if (!settings)
+        return std::unexpected("could not load the snapshot's settings: " + settings.error().text);
       state.settings = *std::move(settings);
       continue;
     }
     if (name == UserTable::kName) {
       auto users = acl::UserSet::decode(bytes);
-      if (!users) return std::unexpected("the snapshot's users: " + users.error().text);
+      if (!users)
+        return std::unexpected("could not load the snapshot's users: " + users.error().text);
       state.users = *std::move(users);
       continue;
     }
     if (name == BackupRecords::kName) {
       auto backups = BackupRecords::decode(bytes);
-      if (!backups) return std::unexpected("the snapshot's records of backups are damaged");
+      if (!backups)
+        return std::unexpected("could not load the snapshot's backup records: invalid data");
       state.backups = *std::move(backups);
       continue;
     }
     if (name == ImportState::kName) {
       auto import = ImportState::decode(bytes);
-      if (!import) return std::unexpected("the snapshot's import mode: " + import.error().text);
+      if (!import)
+        return std::unexpected("could not load the snapshot's import state: " +
+                               import.error().text);
       state.import = *std::move(import);
       continue;
     }
     if (name == ShardState::kName) {
       auto shard = ShardRecord::decode(bytes);
-      if (!shard) return std::unexpected("the snapshot's shard: " + shard.error().text);
+      if (!shard)
+        return std::unexpected("could not load the snapshot's shard state: " + shard.error().text);
       state.shard = *std::move(shard);
       continue;
     }
     if (name != OnceTable::kName) {
-      return std::unexpected("the snapshot has a part '" + name +
-                             "' that this version does not know; upgrade this node");
+      return std::unexpected("the snapshot contains the section '" + name +
+                             "', which this release does not support; upgrade this node");
     }
     auto once = OnceTable::decode(bytes);
     if (!once)
-      return std::unexpected("the snapshot's " + name + " are damaged: " + once.error().text);
+      return std::unexpected("could not load the snapshot's " + name + ": " + once.error().text);
     state.once = *std::move(once);
   }
   return state;
@@ -284,7 +291,7 @@ RunResult StateMachine::run_write(const CommandSpec& spec, Args args, uint32_t d
   context.pattern_results = &pattern_results;
   context.clock.imported = in_import_mode();
   if (shard_.has_hidden_keys()) [[unlikely]] {
-    // Imports and the trim must find hidden keys that are due.
+    // Imports and the cleanup must find hidden keys that are due.
     const std::optional<uint16_t> slot = first_key_slot(spec, args);
     context.clock.imported |= slot && !shard_.owns(*slot);
   }

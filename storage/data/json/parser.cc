@@ -219,7 +219,7 @@ std::expected<Parsed, ParseError> parse(std::string_view text) {
   // keeps must be equal on all replicas.
   return std::unexpected(
       ParseError{.kind = parser.handler().error_kind(),
-                 .problem = "wrong syntax, invalid UTF-8, or a number that is too large",
+                 .problem = "syntax error, invalid UTF-8, or number out of range",
                  .offset = end_of_tokens(text, parser.handler().accepted_tokens())});
 }
 

@@ -114,7 +114,8 @@ Result<LogDamage> assess_damaged_database(const std::string& path, const LogExte
   if (opened) return assess_damage(wreck.database(), extent, what);
   return make_error(
       opened.error().code,
-      fmt::format("{}; who votes can't be read from them either: {}", what, opened.error().text));
+      fmt::format("{}; in addition, the list of voters could not be recovered from these files: {}",
+                  what, opened.error().text));
 }
 
 }  // namespace raftkv::storage

@@ -58,10 +58,12 @@ bool table_has_all_samples(rocksdb::Env& env) {
 }
 
 std::unexpected<Error> unknown_format(std::string_view problem) {
-  return make_error(ErrorCode::kUnsupportedFormat,
-                    fmt::format("RocksDB {} is not supported: {}; nothing was changed. Use the "
-                                "packages, the tarball or the image of a RaftKV release",
-                                rocksdb::GetRocksVersionAsString(), problem));
+  return make_error(
+      ErrorCode::kUnsupportedFormat,
+      fmt::format(
+          "RocksDB {} is not supported: {}; nothing was changed. Use a RaftKV release package, "
+          "tarball or container image",
+          rocksdb::GetRocksVersionAsString(), problem));
 }
 
 }  // namespace

@@ -9,6 +9,7 @@
 #include <string_view>
 #include <utility>
 
+#include "base/plural.h"
 #include "raft/codec.h"
 #include "storage/log/record.h"
 #include "storage/log/rocksdb/table_scan.h"
@@ -89,7 +90,7 @@ std::string describe(const std::vector<LostEntries>& lost) {
     text += part.first == part.last ? fmt::format("entry {}", part.first)
                                     : fmt::format("entries {} to {}", part.first, part.last);
   }
-  if (lost.size() > kNamed) text += fmt::format(" and more in {} places", lost.size() - kNamed);
+  if (lost.size() > kNamed) text += " and " + plural(lost.size() - kNamed, "more range");
   return text;
 }
 
@@ -126,8 +127,8 @@ LogDamage assess_damage(const RocksDatabase& database, const LogExtent& extent,
     if (entry.kind != raft::EntryKind::kMembership || !entry.payload) return;
     if (auto known = raft::decode_membership(*entry.payload)) damage.membership = *std::move(known);
   });
-  damage.text = what + (survey.lost.empty() ? "; each entry by itself can still be read"
-                                            : "; lost are " + describe(survey.lost));
+  damage.text = what + (survey.lost.empty() ? "; however, all log entries can still be read"
+                                            : "; could not recover " + describe(survey.lost));
   return damage;
 }
 

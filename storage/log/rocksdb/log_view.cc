@@ -31,7 +31,8 @@ Result<std::unique_ptr<RocksDatabase>> open_unchanged(const std::string& path) {
     if (!opened) return status_error(opened.error());
     return *std::move(opened);
   }
-  return make_error(ErrorCode::kIo, "the node writes faster than it can be opened; stop the node");
+  return make_error(ErrorCode::kIo,
+                    "the log is changing too quickly to be opened; stop the node first");
 }
 
 }  // namespace
@@ -40,7 +41,8 @@ LogView::~LogView() = default;
 
 Result<std::unique_ptr<LogView>> LogView::open(const std::string& path) {
   const auto fail = [&path](const Error& error) {
-    return make_error(error.code, fmt::format("the log in {} can't be read: {}", path, error.text));
+    return make_error(error.code,
+                      fmt::format("could not read the log in {}: {}", path, error.text));
   };
   auto database = open_unchanged(path);
   if (!database) return fail(database.error());
@@ -68,12 +70,12 @@ Result<> LogView::read(raft::Index from,
   for (raft::Index index = from; index <= last_; ++index, it->Next()) {
     const auto fail = [&](const Error& error) {
       return make_error(error.code,
-                        fmt::format("entry {} in {} can't be read: {}. If the node "
-                                    "runs, it may just have compacted its log: try again",
+                        fmt::format("could not read entry {} in {}: {}. If the node is running, "
+                                    "it may have just compacted its log; try again",
                                     index, path_, error.text));
     };
     if (!it->Valid()) {
-      return fail(it->status().ok() ? Error{ErrorCode::kCorruption, "it is missing"}
+      return fail(it->status().ok() ? Error{ErrorCode::kCorruption, "the entry is missing"}
                                     : status_error(it->status()).error());
     }
     const auto entry = decode_entry_record(index, {it->value().data(), it->value().size()});

@@ -65,7 +65,7 @@ Result<std::optional<std::string>> RocksDatabase::read_meta_record(const char* k
   if (status.IsNotFound()) return std::nullopt;
   if (!status.ok()) {
     return make_error(code_of_status(status),
-                      fmt::format("the {} can't be read: {}", key, status.ToString()));
+                      fmt::format("could not read the {} record: {}", key, status.ToString()));
   }
   return value;
 }
@@ -76,7 +76,8 @@ Result<LogMetadata> RocksDatabase::read_metadata() const {
   if (position) {
     const auto decoded = decode_position(*position);
     if (!decoded)
-      return make_error(ErrorCode::kCorruption, "the position is damaged: " + decoded.error().text);
+      return make_error(ErrorCode::kCorruption,
+                        "the log position record is damaged: " + decoded.error().text);
     metadata.position = *decoded;
   }
   const auto state = RAFTKV_TRY(read_meta_record(kHardStateKey));
@@ -93,7 +94,7 @@ Result<LogMetadata> RocksDatabase::read_metadata() const {
     auto decoded = decode_snapshots(*snapshots);
     if (!decoded) {
       return make_error(ErrorCode::kCorruption,
-                        "the record of snapshots is damaged: " + decoded.error().text);
+                        "the snapshot list is damaged: " + decoded.error().text);
     }
     metadata.snapshots = *std::move(decoded);
   }
@@ -101,13 +102,13 @@ Result<LogMetadata> RocksDatabase::read_metadata() const {
   const raft::Index newest = metadata.snapshots.empty() ? 0 : metadata.snapshots.front().index;
   if (!metadata.position && (state || snapshots)) {
     return make_error(ErrorCode::kCorruption,
-                      "the position is missing, though other metadata is there");
+                      "the log position record is missing, but other metadata exists");
   }
   if (metadata.position && metadata.position->snapshot_index != newest) {
-    return make_error(
-        ErrorCode::kCorruption,
-        fmt::format("the newest recorded snapshot is at {}, but one at {} was recorded last",
-                    newest, metadata.position->snapshot_index));
+    return make_error(ErrorCode::kCorruption,
+                      fmt::format("the latest snapshot is at index {} according to the snapshot "
+                                  "list, but at index {} according to the log position record",
+                                  newest, metadata.position->snapshot_index));
   }
   return metadata;
 }

@@ -43,12 +43,12 @@ namespace raftkv::storage {
 namespace {
 
 constexpr char kReplaceNodeAdvice[] =
-    "; this node's vote and log can't be trusted: remove the node from the cluster (raftkv-cli "
-    "members replace) and add it with an empty directory; if no other voter is left, see what "
-    "--force_new_cluster can save of this one";
+    "; this node's vote and log cannot be trusted. Use 'raftkv-cli members replace' to remove the "
+    "node from the cluster and re-add it with an empty data directory. If no other voter is left, "
+    "try --force_new_cluster to salvage this node's data";
 
 constexpr char kRestartNodeAdvice[] =
-    "; start this node again: it gets its log back from the other voters, if there are any";
+    "; restart this node to recover its log from the other voters, if there are any";
 
 // After a loss of files, entries that were already accepted are still written for this long. If all
 // nodes lose their files at once, the leader then has no write in flight, and goes on serving
@@ -205,7 +205,7 @@ RocksLogStore::Impl::Impl(std::string path, RocksLogOptions options)
 
 Result<> RocksLogStore::Impl::open() {
   const auto fail = [this](const Error& error, std::string_view advice = "") {
-    return make_error(error.code, fmt::format("the log store in {} can't be opened: {}{}", path_,
+    return make_error(error.code, fmt::format("could not open the log store in {}: {}{}", path_,
                                               error.text, advice));
   };
   if (auto finished = finish_replacement(path_, base_env_); !finished) {
@@ -230,7 +230,7 @@ Result<> RocksLogStore::Impl::open() {
   if (!exists || error.code != ErrorCode::kCorruption) return fail(error);
   if (!only_the_log_is_damaged()) return fail(error, kReplaceNodeAdvice);
   unreadable_ =
-      fmt::format("the log's table files in {} can't be opened: {}", path_, status.ToString());
+      fmt::format("could not open the log's table files in {}: {}", path_, status.ToString());
   // Stops the WAL preallocator, so that no file is created or deleted while recover() assesses the
   // damage.
   drop_env();
@@ -293,7 +293,7 @@ void RocksLogStore::Impl::close() {
 Result<> RocksLogStore::Impl::reopen() {
   const auto fail = [this](const std::string& why) {
     failure_ =
-        fmt::format("the log in {} can't be opened again after the disk was full: {}", path_, why);
+        fmt::format("could not reopen the log in {} after the disk filled up: {}", path_, why);
     return fatal(failure_);
   };
   const std::unique_lock lock(database_mutex_);
@@ -303,8 +303,9 @@ Result<> RocksLogStore::Impl::reopen() {
   const std::optional<Position>& last = audit->last;
   const uint64_t found = last ? last->write_number : 0;
   if (found != write_number_ && found != write_number_ + 1) {
-    return fail(fmt::format("it ends with write {}, but write {} was the last that was synced",
-                            found, write_number_));
+    return fail(fmt::format(
+        "the last write in the log is number {}, but the last synced write was number {}", found,
+        write_number_));
   }
   listener_->forget_background_full();
   const rocksdb::Status status = open_database(RocksDatabase::Mode::kReadWrite);
@@ -375,8 +376,8 @@ Result<raft::RecoveredState> RocksLogStore::Impl::recover() {
   damage_.reset();
   auto metadata = recover_metadata();
   if (!metadata) {
-    return make_error(metadata.error().code,
-                      fmt::format("{} in {}{}", metadata.error().text, path_, kReplaceNodeAdvice));
+    return make_error(metadata.error().code, fmt::format("{} (in {}){}", metadata.error().text,
+                                                         path_, kReplaceNodeAdvice));
   }
   const std::optional<Position>& position = metadata->position;
   const LogExtent extent = position ? position->extent : LogExtent{};
@@ -387,12 +388,13 @@ Result<raft::RecoveredState> RocksLogStore::Impl::recover() {
       return make_error(assessed.error().code, assessed.error().text + kReplaceNodeAdvice);
     damage_ = *std::move(assessed);
   } else if (auto walked = walk_log(*database_, extent, options_.progress, log); !walked) {
-    const std::string what = fmt::format("{} in {}", walked.error().text, path_);
+    const std::string what = fmt::format("{} (in {})", walked.error().text, path_);
     if (walked.error().code != ErrorCode::kCorruption) return make_error(walked.error().code, what);
     damage_ = assess_damage(*database_, extent, what);
   }
   if (damage_ && !position) {
-    const std::string what = std::exchange(damage_, {})->text + ", and no position is there";
+    const std::string what =
+        std::exchange(damage_, {})->text + "; the log position record is also missing";
     return make_error(ErrorCode::kCorruption, what + kReplaceNodeAdvice);
   }
   recovered_metadata_ = *metadata;
@@ -426,10 +428,10 @@ Result<LogMetadata> RocksLogStore::Impl::recover_metadata() const {
     return position ? position->write_number : 0;
   };
   if (metadata && metadata->position != audit_.last) {
-    return make_error(
-        ErrorCode::kCorruption,
-        fmt::format("the database ends with write {}, but its files were seen to end with write {}",
-                    write_of(metadata->position), write_of(audit_.last)));
+    return make_error(ErrorCode::kCorruption,
+                      fmt::format("the last write in the database is number {}, but the last write "
+                                  "found in its files is number {}",
+                                  write_of(metadata->position), write_of(audit_.last)));
   }
   return metadata;
 }
@@ -457,8 +459,9 @@ Result<> RocksLogStore::Impl::discard_log(Discard what) {
   audit_ = {.flushed = std::nullopt, .last = metadata.position};
   const rocksdb::Status status = open_database(RocksDatabase::Mode::kReadWrite);
   if (status.ok()) return {};
-  return make_error(code_of_status(status), fmt::format("the emptied log in {} can't be opened: {}",
-                                                        path_, status.ToString()));
+  return make_error(
+      code_of_status(status),
+      fmt::format("could not open the log in {} after clearing it: {}", path_, status.ToString()));
 }
 
 // --- writing ----------------------------------------------------------------------------------
@@ -466,7 +469,7 @@ Result<> RocksLogStore::Impl::discard_log(Discard what) {
 Result<> RocksLogStore::Impl::write(std::span<const raft::DiskWrite* const> batch) {
   if (!recovered_) die("write() was called before recover()");
   if (!failure_.empty()) {
-    return fatal("nothing is written after a write that failed: " + failure_);
+    return fatal("log writes are disabled after an earlier failure: " + failure_);
   }
   recovered_metadata_.reset();
   PendingWriteBatch draft = begin_write_batch();
@@ -551,11 +554,11 @@ Result<> RocksLogStore::Impl::commit(PendingWriteBatch& draft, bool sync) {
                             ? space_guard_.allows_compaction()
                             : space_guard_.allows(draft.updates.GetDataSize());
   if (!has_room) {
-    return make_error(ErrorCode::kDiskFull, fmt::format("the disk of {} is full", path_));
+    return make_error(ErrorCode::kDiskFull, fmt::format("the disk containing {} is full", path_));
   }
   if (must_reopen) check_files();  // somebody may have made room by deleting them
   if (files_lost() && (must_reopen || Time::clock::now() >= writable_until_.load())) {
-    return make_error(ErrorCode::kDiskFull, fmt::format("files of {} are missing", path_));
+    return make_error(ErrorCode::kDiskFull, fmt::format("files are missing from {}", path_));
   }
   if (must_reopen) {
     hit_disk_full_ = true;
@@ -567,7 +570,8 @@ Result<> RocksLogStore::Impl::commit(PendingWriteBatch& draft, bool sync) {
   write_options.sync = sync;
   const rocksdb::Status status = database_->db().Write(write_options, &draft.updates);
   if (!status.ok()) {
-    std::string text = fmt::format("the log in {} can't be written: {}", path_, status.ToString());
+    std::string text =
+        fmt::format("could not write to the log in {}: {}", path_, status.ToString());
     // ENOSPC can be retried only if no sync has failed: after a failed sync, what is on the disk is
     // unknown. If files are missing, nothing is retried, but an exit would lose the data in memory.
     check_files();
@@ -627,7 +631,7 @@ void RocksLogStore::Impl::read(raft::Index first, raft::Index last, size_t bytes
   read_options.fill_cache = false;
   read_options.iterate_upper_bound = &upper_bound;
   const std::shared_lock lock(database_mutex_);
-  if (!database_) die(fmt::format("the log in {} can't be read: it is closed", path_));
+  if (!database_) die(fmt::format("could not read the log in {}: the log is closed", path_));
   const std::unique_ptr<rocksdb::Iterator> it(
       database_->db().NewIterator(read_options, database_->log()));
 
@@ -645,12 +649,12 @@ void RocksLogStore::Impl::read(raft::Index first, raft::Index last, size_t bytes
     out.push_back(*std::move(entry));
   }
   if (!it->status().ok()) {
-    die(fmt::format("log entry {} in {} can't be read: {}{}", index, path_, it->status().ToString(),
-                    kRestartNodeAdvice));
+    die(fmt::format("could not read log entry {} in {}: {}{}", index, path_,
+                    it->status().ToString(), kRestartNodeAdvice));
   }
   if (index <= last) {
-    die(fmt::format("log entry {} is missing in {}, which was asked for {} to {}{}", index, path_,
-                    first, last, kRestartNodeAdvice));
+    die(fmt::format("log entry {} is missing from {} (while reading entries {} to {}){}", index,
+                    path_, first, last, kRestartNodeAdvice));
   }
 }
 

@@ -66,7 +66,7 @@ Result<> to_result(const std::string& path, const rocksdb::Status& status) {
   if (status.ok()) return {};
   return make_error(
       code_of_status(status),
-      fmt::format("the damaged log in {} can't be replaced: {}", path, status.ToString()));
+      fmt::format("could not replace the damaged log in {}: {}", path, status.ToString()));
 }
 
 }  // namespace
@@ -104,11 +104,12 @@ Result<> finish_replacement(const std::string& path, rocksdb::Env* env) {
   }
   for (const std::string& other : {fresh_path(path), kept_path(path)}) {
     if (exists(env, path) || !exists(env, other)) continue;
-    return make_error(ErrorCode::kCorruption,
-                      fmt::format("{} is missing, but {} is there: somebody moved files; put the "
-                                  "log back, or remove this node from the cluster (raftkv-cli "
-                                  "members replace) and add it with an empty directory",
-                                  path, other));
+    return make_error(
+        ErrorCode::kCorruption,
+        fmt::format("{} is missing but {} exists, which means that files have been moved. Move the "
+                    "log back, or use 'raftkv-cli members replace' to remove this node from the "
+                    "cluster and re-add it with an empty data directory",
+                    path, other));
   }
   if (exists(env, fresh_path(path))) status = remove_directory(fresh_path(path), env);
   if (status.ok()) status = retain_replaced_database(path, env);

@@ -18,18 +18,18 @@ std::unexpected<Error> damage(std::string text) {
 
 Result<> add_record(std::string_view key, std::string_view record, LogRecovery& log) {
   const auto index = parse_entry_key(key);
-  if (!index) return damage(fmt::format("the log holds {}", index.error().text));
+  if (!index) return damage(fmt::format("the log contains an invalid key: {}", index.error().text));
   const auto entry = decode_entry_record(*index, record);
   if (!entry && entry.error().code == ErrorCode::kUnsupportedFormat) {
-    return make_error(
-        entry.error().code,
-        fmt::format("log entry {} was written by another release: {}; start that release", *index,
-                    entry.error().text));
+    return make_error(entry.error().code,
+                      fmt::format("log entry {} was written by a different release: {}; run the "
+                                  "release that wrote this entry",
+                                  *index, entry.error().text));
   }
   if (!entry) return damage(fmt::format("log entry {} is damaged: {}", *index, entry.error().text));
   auto added = log.add(*entry);
   if (!added && added.error().code == ErrorCode::kUnsupportedFormat) {
-    added.error().text += "; start the release that wrote it";
+    added.error().text += "; run the release that wrote this entry";
   }
   return added;
 }
@@ -51,15 +51,15 @@ Result<> walk_log(const RocksDatabase& database, const LogExtent& extent,
     if (progress && log.last_index() % kProgressStep == 0) progress(log.last_index());
   }
   if (!it->status().ok()) {
-    const std::string text = fmt::format("the log can't be read after entry {}: {}",
+    const std::string text = fmt::format("could not read the log after entry {}: {}",
                                          log.last_index(), it->status().ToString());
     const ErrorCode code = code_of_status(it->status());
     if (code == ErrorCode::kCorruption) return damage(text);
-    return make_error(code, text + "; check the disk, then start this node again");
+    return make_error(code, text + "; check the disk, then restart this node");
   }
   if (log.last_index() != extent.last_index || log.last_term() != extent.last_term) {
     return damage(fmt::format(
-        "the log ends with entry {} of term {}, but entry {} of term {} was written last",
+        "the log ends at entry {} (term {}), but the last entry written was {} (term {})",
         log.last_index(), log.last_term(), extent.last_index, extent.last_term));
   }
   return {};

@@ -142,9 +142,10 @@ class PartReader {
       if (whole.first_index > extent.first_index) {
         return make_error(
             ErrorCode::kCorruption,
-            fmt::format("{} needs a snapshot with all data up to entry {}, and none "
-                        "is intact. Use the directory of another node, or restore a backup",
-                        part_.path, whole.first_index - 1));
+            fmt::format(
+                "recovering {} requires a snapshot that covers the log up to entry {}, but no "
+                "intact snapshot was found. Use another node's data directory, or restore a backup",
+                part_.path, whole.first_index - 1));
       }
       extent.last_index = std::min(extent.last_index, whole.last_index);
       known_end_ = std::max(whole.last_index, whole.repair_until);
@@ -169,8 +170,10 @@ class PartReader {
               const std::function<void(const raft::Entry&)>& visit) {
     const Survey found = survey_log(wreck.database(), extent, visit);
     if (found.of_another_release == 0) return;
-    error_ = fmt::format("log entry {} in {} was written by another release: use that release",
-                         found.of_another_release, part_.path);
+    error_ = fmt::format(
+        "log entry {} in {} was written by a different release; run the release that wrote this "
+        "entry",
+        found.of_another_release, part_.path);
   }
 
   // Looks for the missing entries up to `last` in table files that the manifest does not name.
@@ -237,7 +240,7 @@ Result<> adopt_salvaged(const std::string& path, const std::string& old_path) {
   fs::rename(kept_path(path), old_path, error);
   if (!error) return {};
   return make_error(ErrorCode::kIo,
-                    fmt::format("{} can't be renamed: {}", kept_path(path), error.message()));
+                    fmt::format("could not rename {}: {}", kept_path(path), error.message()));
 }
 
 }  // namespace raftkv::storage

@@ -76,7 +76,7 @@ Result<std::optional<Position>> read_flushed_position(rocksdb::DB& db,
   const auto position = decode_position(value);
   if (!position) {
     return make_error(ErrorCode::kCorruption,
-                      "the stored position is damaged: " + position.error().text);
+                      "the stored log position record is damaged: " + position.error().text);
   }
   return *position;
 }
@@ -149,15 +149,14 @@ Result<> check_write_sequence(const std::string& file, rocksdb::Env* env, uint32
     if (!position) {
       return make_error(
           ErrorCode::kCorruption,
-          fmt::format("the position in a write in {} is damaged: {}", file, position.error().text));
+          fmt::format("a log position record in {} is damaged: {}", file, position.error().text));
     }
     const uint64_t last_number = last ? last->write_number : 0;
     if (position->write_number > last_number + 1) {
-      return make_error(
-          ErrorCode::kCorruption,
-          fmt::format(
-              "write {} is followed by write {} in {}: the writes between are damaged or missing",
-              last_number, position->write_number, file));
+      return make_error(ErrorCode::kCorruption,
+                        fmt::format("the write sequence number jumps from {} to {} in {}: the "
+                                    "writes in between are damaged or missing",
+                                    last_number, position->write_number, file));
     }
     if (position->write_number == last_number + 1) last = *position;
   }
@@ -199,10 +198,11 @@ Result<> check_no_table_file_is_later(const std::string& path, uint64_t last_num
   for (const std::string& file : files) {
     const auto position = position_in_table_file(file, make_table_checking_env(*env).get());
     if (position && position->write_number > last_number) {
-      return make_error(ErrorCode::kCorruption,
-                        fmt::format("{} holds write {}, but the files that the manifest names end "
-                                    "with write {}: the manifest is damaged, or files are missing",
-                                    file, position->write_number, last_number));
+      return make_error(
+          ErrorCode::kCorruption,
+          fmt::format("{} contains write number {}, but the files listed in the manifest end at "
+                      "write number {}. Either the manifest is damaged or files are missing",
+                      file, position->write_number, last_number));
     }
   }
   return {};
@@ -232,7 +232,7 @@ Result<> check_holds_no_write(const std::string& path, rocksdb::Env* env) {
   });
   if (found == names.end()) return {};
   return make_error(ErrorCode::kCorruption,
-                    fmt::format("the file CURRENT is missing, but {} is there", *found));
+                    fmt::format("the CURRENT file is missing, but {} exists", *found));
 }
 
 }  // namespace raftkv::storage

@@ -78,7 +78,9 @@ class CborReader {
 
   explicit CborReader(std::string_view bytes) : rest_(bytes), size_(bytes.size()) {}
 
-  bool document() { return value(0) && (rest_.empty() || refuse("Bytes follow the value.")); }
+  bool document() {
+    return value(0) && (rest_.empty() || refuse("unexpected data after the value"));
+  }
   const std::string& text() const { return out_; }
   const Error& error() const { return error_; }
 
@@ -99,7 +101,7 @@ class CborReader {
     return out_.size() <= data::json::kTextBytesMax || refuse("", Error::Kind::kTooLarge);
   }
   bool take(uint64_t length, std::string_view& bytes) {
-    if (length > rest_.size()) return refuse("The value is cut off.");
+    if (length > rest_.size()) return refuse("truncated value");
     bytes = rest_.substr(0, length);
     rest_.remove_prefix(length);
     return true;
@@ -110,7 +112,7 @@ class CborReader {
     const auto first = static_cast<uint8_t>(bytes[0]);
     head = {.major = static_cast<Major>(first >> 5), .argument = first & 31U};
     if (head.argument < 24) return true;
-    if (head.argument > 27) return refuse("A length is indefinite.");
+    if (head.argument > 27) return refuse("indefinite lengths are not supported");
     head.width = size_t{1} << (head.argument - 24);
     if (!take(head.width, bytes)) return false;
     head.argument = load_big_endian(bytes);
@@ -124,7 +126,7 @@ class CborReader {
       case Major::kUnsigned:
         return append(std::to_string(head.argument));
       case Major::kNegative:
-        if (head.argument > INT64_MAX) return refuse("An integer is too small.");
+        if (head.argument > INT64_MAX) return refuse("integer out of range");
         return append(std::to_string(-1 - static_cast<int64_t>(head.argument)));
       case Major::kText:
         return string(head);
@@ -138,7 +140,7 @@ class CborReader {
       case Major::kBytes:
         break;
     }
-    return refuse("JSON has no strings of bytes.");
+    return refuse("byte strings are not valid in JSON");
   }
   bool append(std::string_view text) {
     out_ += text;
@@ -151,15 +153,15 @@ class CborReader {
   }
   bool string(const Head& head) {
     std::string_view bytes;
-    if (head.major != Major::kText) return refuse("A name is not a string.");
+    if (head.major != Major::kText) return refuse("object key is not a string");
     if (!take(head.argument, bytes)) return false;
-    return data::json::append_quoted(out_, bytes) || refuse("A string is not valid UTF-8.");
+    return data::json::append_quoted(out_, bytes) || refuse("string is not valid UTF-8");
   }
   bool simple(const Head& head) {
     if (head.width == 2) return number(kBinary16.read(head.argument));
     if (head.width == 4) return number(std::bit_cast<float>(static_cast<uint32_t>(head.argument)));
     if (head.width == 8) return number(std::bit_cast<double>(head.argument));
-    if (head.argument < 20 || head.argument > 22) return refuse("A simple value is unknown.");
+    if (head.argument < 20 || head.argument > 22) return refuse("unknown CBOR simple value");
     return append(head.argument == 20 ? "false" : head.argument == 21 ? "true" : "null");
   }
   bool container(const Head& head, uint32_t depth) {
@@ -175,12 +177,12 @@ class CborReader {
   }
   bool typed_array(uint64_t tag) {
     const TypedArray* const type = std::ranges::find(kTypedArrays, tag, &TypedArray::tag);
-    if (type == std::end(kTypedArrays)) return refuse("A tag is unknown.");
+    if (type == std::end(kTypedArrays)) return refuse("unknown CBOR tag");
     Head head;
     std::string_view bytes;
     if (!read_head(head)) return false;
     if (head.major != Major::kBytes || head.argument % type->bytes != 0)
-      return refuse("A typed array is damaged.");
+      return refuse("invalid typed array");
     if (!take(head.argument, bytes)) return false;
     out_ += '[';
     for (size_t at = 0; at < bytes.size(); at += type->bytes) {

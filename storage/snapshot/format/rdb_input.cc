@@ -54,7 +54,7 @@ uint64_t RdbInput::checksum() {
 bool RdbInput::fetch() {
   const auto count = source_.read(buffer_.data() + end_, capacity_ - end_);
   if (!count) {
-    return fail(base_ + end_, "reading failed: " + count.error().text, count.error().code);
+    return fail(base_ + end_, "read failed: " + count.error().text, count.error().code);
   }
   end_ += *count;
   return *count != 0;
@@ -73,7 +73,8 @@ bool RdbInput::refill(size_t bytes, const char* what) {
   if (failed()) return false;
   make_room();
   while (end_ < bytes) {
-    if (!fetch()) return fail(base_ + end_, fmt::format("the file ends within {}", what));
+    if (!fetch())
+      return fail(base_ + end_, fmt::format("unexpected end of file while reading {}", what));
   }
   return true;
 }
@@ -156,8 +157,7 @@ bool RdbInput::length_from_first_byte(uint8_t first, uint64_t& value, const char
     return true;
   }
   if (first != rdb::kLength32 && first != rdb::kLength64) {
-    return fail(at,
-                fmt::format("{:#04x} begins no length, where that of {} should be", first, what));
+    return fail(at, fmt::format("invalid length prefix {:#04x} while reading {}", first, what));
   }
   const size_t size = first == rdb::kLength32 ? 4 : 8;
   if (!take(bytes, size, what)) return false;
@@ -169,13 +169,14 @@ bool RdbInput::length_from_first_byte(uint8_t first, uint64_t& value, const char
 
 bool RdbInput::fits(uint64_t length, uint64_t at, const char* what) {
   if (length > string_bytes_max_) {
-    return fail(at, fmt::format("{} has {} bytes, more than the {} that a string may have", what,
-                                length, string_bytes_max_));
+    return fail(at, fmt::format("{} is {} bytes long, which exceeds the string limit of {} bytes",
+                                what, length, string_bytes_max_));
   }
   const auto left = remaining();
   if (left && length > *left) {
     return fail(
-        at, fmt::format("{} has {} bytes, but only {} are left in the file", what, length, *left));
+        at, fmt::format("the length of {} ({}) exceeds the number of bytes left in the file ({})",
+                        what, length, *left));
   }
   return true;
 }
@@ -199,7 +200,7 @@ bool RdbInput::string(std::string_view& value, std::string& memory, const char* 
     case rdb::kLzf:
       return compressed(value, memory, what);
     default:
-      return fail(at, fmt::format("{:#04x} begins no string, where {} should be", first, what));
+      return fail(at, fmt::format("invalid string encoding {:#04x} while reading {}", first, what));
   }
 }
 
@@ -263,15 +264,16 @@ bool RdbInput::compressed(std::string_view& value, std::string& memory, const ch
   if (!this->length(packed_length, what) || !this->length(length, what)) return false;
   if (!fits(packed_length, at, what)) return false;
   if (length > string_bytes_max_ || length > rdb::kLzfFactorMax * packed_length || length == 0) {
-    return fail(at, fmt::format("{} compressed bytes can't be the {} bytes of {}", packed_length,
-                                length, what));
+    return fail(at, fmt::format("invalid lengths (compressed {}, uncompressed {}) while reading {}",
+                                packed_length, length, what));
   }
   if (!raw(packed_length, packed, packed_, what)) return false;
   memory.resize(length);
   const unsigned unpacked = lzf_decompress(packed.data(), static_cast<unsigned>(packed.size()),
                                            memory.data(), static_cast<unsigned>(length));
   if (unpacked != length) {
-    return fail(at, fmt::format("{} can't be decompressed to its {} bytes", what, length));
+    return fail(at,
+                fmt::format("could not decompress {} to its declared length of {}", what, length));
   }
   value = memory;
   return true;

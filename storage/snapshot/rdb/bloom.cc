@@ -56,7 +56,7 @@ class BloomDecoder {
   }
 
  private:
-  static constexpr char kDamaged[] = "the header of a Bloom filter is damaged";
+  static constexpr char kDamaged[] = "invalid Bloom filter header";
 
   bool good() const { return !input_.bytes.failed() && input_.unsupported.empty(); }
 
@@ -95,8 +95,8 @@ class BloomDecoder {
       if (bytes + part.size() <= filter.bytes) bloom_.append_bits(bytes, part);
       bytes += part.size();
     });
-    return read && (bytes == filter.bytes ||
-                    input_.refuse("the bitmap of a Bloom filter has the wrong size"));
+    return read &&
+           (bytes == filter.bytes || input_.refuse("Bloom filter bitmap has the wrong size"));
   }
 
   // Checks what was read so far.
@@ -105,9 +105,9 @@ class BloomDecoder {
     const auto problem = header_.problem();
     if (problem == Bloom::Problem::kDamaged) input_.refuse(kDamaged);
     if (problem == Bloom::Problem::kOldFormat)
-      input_.unsupported = "with a Bloom filter that RedisBloom before 2.2 has created";
+      input_.unsupported = "with a Bloom filter created by a RedisBloom version older than 2.2";
     if (problem == Bloom::Problem::kTooLarge)
-      input_.unsupported = "with a Bloom filter of more than 512 MiB";
+      input_.unsupported = "with a Bloom filter larger than 512 MiB";
     return !problem;
   }
 

@@ -57,9 +57,9 @@ bool decode_module_value(ValueInput& input, data::ValueRef& value) {
       find_codec([&](const TypeCodec& one) { return id.name == data::type_name(one.type); });
   input.module_version = id.version;
   if (codec == nullptr) {
-    input.unsupported = "of the module " + id.name;
+    input.unsupported = "from module " + id.name;
   } else if (std::ranges::count(codec->module_versions, id.version) == 0) {
-    input.unsupported = fmt::format("of the module {} in its format {}", id.name, id.version);
+    input.unsupported = fmt::format("from module {} with encoding version {}", id.name, id.version);
   } else if (!codec->decode(input, value)) {
     return false;
   }
@@ -109,7 +109,7 @@ bool decode_value(ValueInput& input, data::ValueRef& value) {
 }
 
 bool next_member_ttl(ValueInput& input, std::string& member, uint64_t& unix_ms) {
-  constexpr const char* kWhat = "the TTL of a member";
+  constexpr const char* kWhat = "a member TTL";
   RdbInput& in = input.bytes;
   if (!input.member_ttls_follow || !in.skip_if("\xfa\x13keydb-subexpire-key")) return false;
   std::string memory;
@@ -118,18 +118,18 @@ bool next_member_ttl(ValueInput& input, std::string& member, uint64_t& unix_ms) 
   member = text;
   const bool whole = in.skip_if("\xfa\x14keydb-subexpire-when") && in.string(text, memory, kWhat) &&
                      parse_number(text, unix_ms);
-  return whole || input.refuse("the TTL of a member is damaged");
+  return whole || input.refuse("invalid member TTL");
 }
 
 bool read_dragonfly_ttl(ValueInput& input, std::optional<uint64_t>& unix_ms) {
   constexpr uint64_t kEpochS = 1'675'209'600;  // its seconds count from February 2023
   std::string memory;
   std::string_view text;
-  if (!input.bytes.string(text, memory, "the TTL of a member")) return false;
+  if (!input.bytes.string(text, memory, "a member TTL")) return false;
   unix_ms.reset();
   if (text == "-1") return true;
   uint32_t seconds = 0;
-  if (!parse_number(text, seconds)) return input.refuse("the TTL of a member is damaged");
+  if (!parse_number(text, seconds)) return input.refuse("invalid member TTL");
   unix_ms = (kEpochS + seconds) * 1000;
   return true;
 }

@@ -40,7 +40,7 @@ struct ValueInput {
   bool member_ttls_follow = false;
   uint16_t module_version = 0;  // of the fields, if the type is a module's
   // Set by the decoder if the value is sound, but RaftKV can't hold all of it. The decoder still
-  // reads to the value's end. The text completes "keys ...": "of the type array".
+  // reads to the value's end. The text completes "keys ...": "of type array".
   std::string unsupported = {};
 
   // Converts a Unix time from the file to the log's clock: the inverse of RdbEncoder::time().
@@ -86,7 +86,7 @@ std::optional<uint8_t> known_type(uint8_t type, unsigned version);
 // none.
 [[nodiscard]] bool read_dragonfly_ttl(ValueInput& input, std::optional<uint64_t>& unix_ms);
 // The text of ValueInput::unsupported for a set or sorted set with such TTLs.
-inline constexpr char kWithMemberTtls[] = "whose members have TTLs";
+inline constexpr char kWithMemberTtls[] = "with per-member TTLs";
 
 // Reads the record rdb::kHashTemplate, after its opcode.
 [[nodiscard]] bool read_hash_template(RdbInput& input, HashTemplates& templates);

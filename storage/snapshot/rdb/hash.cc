@@ -102,7 +102,7 @@ bool add_field(ValueInput& input, const DecodedField& field, Hash::Editor& hash)
 // Reads one field of an unpacked hash. `field.value` is valid until the next use of the input or of
 // `memory`.
 bool read_field(ValueInput& input, uint64_t earliest_ms, DecodedField& field, std::string& memory) {
-  constexpr const char* kTtl = "the TTL of a field";
+  constexpr const char* kTtl = "a field TTL";
   RdbInput& in = input.bytes;
   uint64_t time = 0;
   field.expiry_unix_ms.reset();
@@ -114,7 +114,7 @@ bool read_field(ValueInput& input, uint64_t earliest_ms, DecodedField& field, st
   std::string_view name;
   if (!in.string(name, field.name, "a field")) return false;
   if (name.data() != field.name.data()) field.name.assign(name);
-  if (!in.string(field.value, memory, "the value of a field")) return false;
+  if (!in.string(field.value, memory, "a field value")) return false;
   if (input.code != kTypeHashOfValkey && input.code != kHashOfDragonfly) return true;
   if (field.value.data() != memory.data()) field.value = memory.assign(field.value);
   if (input.code == kHashOfDragonfly) return read_dragonfly_ttl(input, field.expiry_unix_ms);
@@ -131,7 +131,7 @@ bool decode_fields(ValueInput& input, uint64_t earliest_ms, Hash::Editor& hash) 
   if (input.exact) hash.make_large();
   for (; left != 0; --left) {
     if (!read_field(input, earliest_ms, field, memory)) return false;
-    if (!add_field(input, field, hash)) return input.refuse("a field comes twice");
+    if (!add_field(input, field, hash)) return input.refuse("duplicate hash field");
   }
   return true;
 }
@@ -160,7 +160,7 @@ bool decode_packed(ValueInput& input, Hash::Editor& hash) {
   const bool whole = input.code == kZipmap        ? read_zipmap(packed, visit)
                      : input.code == kHashZiplist ? read_ziplist(packed, visit)
                                                   : read_listpack(packed, visit);
-  return (whole && elements % elements_of_field == 0) || input.refuse("a packed hash is damaged");
+  return (whole && elements % elements_of_field == 0) || input.refuse("invalid packed hash");
 }
 
 using Strings = std::vector<std::string>;
@@ -168,7 +168,7 @@ using Strings = std::vector<std::string>;
 bool read_strings(RdbInput& in, uint64_t count, Strings& strings) {
   std::string memory;
   for (std::string_view text; count != 0; --count) {
-    if (!in.string(text, memory, "a hash with a template")) return false;
+    if (!in.string(text, memory, "a template-encoded hash")) return false;
     strings.emplace_back(text);
   }
   return true;
@@ -187,17 +187,17 @@ bool read_packed_strings(ValueInput& input, Strings& strings) {
     return true;
   };
   return input.bytes.string(packed, memory, "a packed hash") &&
-         (read_listpack(packed, keep) || input.refuse("a packed hash is damaged"));
+         (read_listpack(packed, keep) || input.refuse("invalid packed hash"));
 }
 
 // Reads the field names that a DUMP payload contains.
 bool read_own_template(ValueInput& input, Strings& names) {
   enum Form : uint8_t { kPacked, kOneByOne };
   uint64_t form = 0;
-  if (!input.bytes.length(form, "the template of a hash")) return false;
+  if (!input.bytes.length(form, "a hash template")) return false;
   if (form == kPacked) return read_packed_strings(input, names);
   if (form == kOneByOne) return read_counted_strings(input.bytes, names);
-  return input.refuse("the template of a hash has a form that is not known here");
+  return input.refuse("unknown hash template encoding");
 }
 
 bool decode_with_template(ValueInput& input, Hash::Editor& hash) {
@@ -210,19 +210,19 @@ bool decode_with_template(ValueInput& input, Hash::Editor& hash) {
   if (packed) {  // the id is the first element
     if (!read_packed_strings(input, values)) return false;
     if (values.empty() || !parse_number(values.front(), id))
-      return input.refuse("a packed hash is damaged");
+      return input.refuse("invalid packed hash");
     values.erase(values.begin());
-  } else if (!has_own && !input.bytes.length(id, "the id of a template")) {
+  } else if (!has_own && !input.bytes.length(id, "a template ID")) {
     return false;
   }
   if (!has_own && (input.templates == nullptr || !input.templates->contains(id))) {
-    return input.refuse("the template of a hash is missing");
+    return input.refuse("missing hash template");
   }
   const Strings& names = has_own ? own_names : input.templates->at(id);
   if (!packed && !read_strings(input.bytes, names.size(), values)) return false;
-  if (values.size() != names.size()) return input.refuse("a hash does not match its template");
+  if (values.size() != names.size()) return input.refuse("hash does not match its template");
   for (size_t i = 0; i < names.size(); ++i) {
-    if (!hash.set(names[i], values[i])) return input.refuse("a field comes twice");
+    if (!hash.set(names[i], values[i])) return input.refuse("duplicate hash field");
   }
   return true;
 }
@@ -230,7 +230,7 @@ bool decode_with_template(ValueInput& input, Hash::Editor& hash) {
 bool decode_content(ValueInput& input, Hash::Editor& hash) {
   uint64_t earliest_ms = 0;
   if ((input.code == kTypeHashWithTtls || input.code == kListpackWithTtls) &&
-      !input.bytes.integer(earliest_ms, 8, "the TTL of a field")) {
+      !input.bytes.integer(earliest_ms, 8, "a field TTL")) {
     return false;
   }
   switch (input.code) {
@@ -259,7 +259,7 @@ bool decode_hash(ValueInput& input, data::ValueRef& value) {
   for (uint64_t unix_ms = 0; next_member_ttl(input, field, unix_ms);) {
     if (hash.find(field)) hash.set_expiry(field, field_expiry(input, unix_ms));
   }
-  if (hash.size() == 0) return input.accept_empty("a hash has no fields");
+  if (hash.size() == 0) return input.accept_empty("hash has no fields");
   value = data::ValueRef(data::Type::kHash, std::move(trees));
   return true;
 }
@@ -268,9 +268,9 @@ bool decode_hash(ValueInput& input, data::ValueRef& value) {
 
 bool read_hash_template(RdbInput& input, HashTemplates& templates) {
   uint64_t id = 0;
-  if (!input.length(id, "the id of a template")) return false;
+  if (!input.length(id, "a template ID")) return false;
   const auto [place, is_new] = templates.try_emplace(id);
-  if (!is_new) return input.fail(input.offset(), "a hash template comes twice");
+  if (!is_new) return input.fail(input.offset(), "duplicate hash template");
   return read_counted_strings(input, place->second);
 }
 

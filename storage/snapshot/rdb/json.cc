@@ -35,16 +35,17 @@ bool skip_json_index(ModuleReader& fields) {
 bool refuse_json(ValueInput& input, const data::json::ParseError& error) {
   switch (error.kind) {
     case data::json::ParseError::Kind::kTooDeep:
-      input.unsupported = fmt::format("with JSON of more than {} levels", data::json::kDepthMax);
+      input.unsupported =
+          fmt::format("with JSON nested more than {} levels deep", data::json::kDepthMax);
       return true;
     case data::json::ParseError::Kind::kTooLarge:
       input.unsupported =
-          fmt::format("with JSON of more than {} MiB", data::json::kTextBytesMax >> 20);
+          fmt::format("with JSON larger than {} MiB", data::json::kTextBytesMax >> 20);
       return true;
     case data::json::ParseError::Kind::kSyntax:
       break;
   }
-  return input.refuse(fmt::format("a JSON document is damaged ({})", error.problem).c_str());
+  return input.refuse(fmt::format("invalid JSON document ({})", error.problem).c_str());
 }
 
 bool decode_json(ValueInput& input, data::ValueRef& value) {

@@ -66,12 +66,12 @@ void encode_list(const data::ValueRef& value, RdbEncoder& out) {
 
 bool decode_part(ValueInput& input, List::Editor& list) {
   uint64_t form = kPacked;
-  if (input.code == kTypeListQuicklist2 && !input.bytes.length(form, "the form of a part"))
+  if (input.code == kTypeListQuicklist2 && !input.bytes.length(form, "a list node encoding"))
     return false;
-  if (form != kPlain && form != kPacked) return input.refuse("a part of a list has no known form");
+  if (form != kPlain && form != kPacked) return input.refuse("unknown list node encoding");
   std::string memory;
   std::string_view part;
-  if (!input.bytes.string(part, memory, "a part of a list")) return false;
+  if (!input.bytes.string(part, memory, "a list node")) return false;
   const auto visit = [&](std::string_view element) {
     list.push(ListEnd::kTail, element);
     return true;
@@ -79,7 +79,7 @@ bool decode_part(ValueInput& input, List::Editor& list) {
   if (form == kPlain || input.code == kTypeListPlain) return visit(part);
   const bool whole =
       input.code == kTypeListQuicklist2 ? read_listpack(part, visit) : read_ziplist(part, visit);
-  return whole || input.refuse("a part of a list is damaged");
+  return whole || input.refuse("invalid list node");
 }
 
 bool decode_list(ValueInput& input, data::ValueRef& value) {
@@ -87,12 +87,11 @@ bool decode_list(ValueInput& input, data::ValueRef& value) {
   data::LazyFreeQueue lazy_free;
   List::Editor list(trees, lazy_free);
   uint64_t parts = 1;
-  if (input.code != kListZiplist && !input.bytes.length(parts, "the length of a list"))
-    return false;
+  if (input.code != kListZiplist && !input.bytes.length(parts, "the list length")) return false;
   for (; parts != 0; --parts) {
     if (!decode_part(input, list)) return false;
   }
-  if (list.size() == 0) return input.accept_empty("a list has no elements");
+  if (list.size() == 0) return input.accept_empty("list has no elements");
   value = data::ValueRef(data::Type::kList, std::move(trees));
   return true;
 }

@@ -13,7 +13,7 @@ namespace {
 constexpr std::string_view kModuleNameCharacters =
     "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 constexpr int kModuleVersionBits = 10;
-constexpr char kModuleData[] = "the data of a module";
+constexpr char kModuleData[] = "module data";
 
 enum ModuleField : uint8_t {
   kEndMark,
@@ -72,7 +72,7 @@ void ModuleWriter::end() {
 
 bool ModuleReader::id(ModuleId& value) {
   uint64_t bits = 0;
-  if (!in_.length(bits, "the id of a module")) return false;
+  if (!in_.length(bits, "a module ID")) return false;
   value = {.name = "", .version = static_cast<uint16_t>(bits % (1 << kModuleVersionBits))};
   for (int shift = 58; shift >= kModuleVersionBits; shift -= 6) {
     value.name += kModuleNameCharacters[bits >> shift & 63];
@@ -84,7 +84,7 @@ bool ModuleReader::expect(uint64_t kind) {
   const uint64_t at = in_.offset();
   uint64_t found = 0;
   if (!in_.length(found, kModuleData)) return false;
-  return found == kind || in_.fail(at, fmt::format("{} has a field of kind {} instead of {}",
+  return found == kind || in_.fail(at, fmt::format("{} has a field of type {}, expected type {}",
                                                    kModuleData, found, kind));
 }
 
@@ -135,7 +135,7 @@ bool ModuleReader::skip_rest() {
         read = in_.skip_string(kModuleData);
         break;
       default:
-        return in_.fail(at, fmt::format("{} has no field of kind {}", kModuleData, kind));
+        return in_.fail(at, fmt::format("{} has a field of unknown type {}", kModuleData, kind));
     }
     if (!read) return false;
   }

@@ -18,7 +18,9 @@ Result<RdbFile> RdbFile::open(const std::string& path) {
   RdbFile file(fd);
   if (::fstat(fd, &file_stat) != 0) return make_error(ErrorCode::kIo, std::strerror(errno));
   if (!S_ISREG(file_stat.st_mode)) {
-    return make_error(ErrorCode::kRefused, "it is no file; it must be read twice");
+    return make_error(
+        ErrorCode::kRefused,
+        "not a regular file (pipes are not supported, because the input is read twice)");
   }
   file.left_ = static_cast<uint64_t>(file_stat.st_size);
   return file;

@@ -33,7 +33,7 @@ Result<std::vector<std::string>> restore_libraries(std::string_view payload, siz
       return wrong("ERR Failed loading library payload");
     bytes += code.size();
     if (codes.size() == count_max || bytes > bytes_max) {
-      return wrong("ERR the payload holds more than libraries may take");
+      return wrong("ERR the payload exceeds the limit on the number or total size of libraries");
     }
     codes.emplace_back(code);
   }

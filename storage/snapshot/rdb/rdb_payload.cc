@@ -31,8 +31,8 @@ bool read_value(RdbInput& input, unsigned version, data::TimeMs unix_epoch, data
   }
   const std::optional<uint8_t> code = known_type(type, version);
   if (!code) {
-    return input.fail(
-        0, fmt::format("the type {:#04x} of RDB version {} is not known here", type, version));
+    return input.fail(0,
+                      fmt::format("unknown value type {:#04x} in RDB version {}", type, version));
   }
   if (type == rdb::kTypeString) {
     std::string memory;
@@ -49,7 +49,7 @@ bool read_value(RdbInput& input, unsigned version, data::TimeMs unix_epoch, data
 
 // KeyDB appends the time of the last write, for its active replication.
 bool ends_after_value(RdbInput& input) {
-  if (input.skip_if("\xfa\x0bmvcc-tstamp") && !input.skip_string("a time")) return false;
+  if (input.skip_if("\xfa\x0bmvcc-tstamp") && !input.skip_string("a timestamp")) return false;
   return input.at_end();
 }
 
@@ -57,10 +57,10 @@ bool ends_after_value(RdbInput& input) {
 
 Result<> validate_footer(std::string_view payload) {
   if (payload.size() < kFooterBytes)
-    return std::unexpected("it is shorter than its version and checksum");
+    return std::unexpected("the payload is too short to contain a version and checksum");
   const size_t summed = payload.size() - kChecksumBytes;
   if (crc64(0, payload.substr(0, summed)) != load_little_endian(payload.substr(summed))) {
-    return std::unexpected("its checksum is wrong");
+    return std::unexpected("payload checksum mismatch");
   }
   return {};
 }
@@ -106,7 +106,7 @@ std::expected<data::ValueRef, PayloadError> restore_value(std::string_view paylo
   std::string unsupported;
   if (read_value(input, version, unix_epoch, value, unsupported) && unsupported.empty() &&
       !ends_after_value(input)) {
-    input.fail(input.offset(), "bytes follow behind the value");
+    input.fail(input.offset(), "unexpected data after the value");
   }
   if (input.failed())
     return std::unexpected(PayloadError{PayloadError::Kind::kFormat, input.error().text});

@@ -35,7 +35,7 @@ struct PayloadError {
   enum class Kind : uint8_t {
     kFooter,  // too short or damaged: Redis has one error for all
     kFormat,
-    kUnsupported,  // RaftKV can't hold the value. `text` completes "keys ...": "of the type array"
+    kUnsupported,  // RaftKV can't hold the value. `text` completes "keys ...": "of type array"
   };
   Kind kind;
   std::string text;  // what is wrong, for the operator

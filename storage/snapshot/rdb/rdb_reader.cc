@@ -52,12 +52,12 @@ bool RdbReader::header() {
   const bool of_valkey = bytes.starts_with("VALKEY");
   const std::string_view magic = of_valkey ? "VALKEY" : "REDIS";
   if (!bytes.starts_with(magic)) {
-    return input_.fail(0, R"(this is no RDB file: it begins with neither "REDIS" nor "VALKEY")");
+    return input_.fail(0, R"(not an RDB file: it does not start with "REDIS" or "VALKEY")");
   }
   const std::string_view digits = bytes.substr(magic.size());
   unsigned version = 0;
   if (!parse_number(digits, version) || version < (of_valkey ? rdb::kVersionOfValkey : 1)) {
-    return input_.fail(magic.size(), printable_key(digits) + " is no version of the RDB format");
+    return input_.fail(magic.size(), printable_key(digits) + " is not a valid RDB version");
   }
   version_ = version;
   return true;
@@ -68,7 +68,7 @@ bool RdbReader::item(Item& item) {
   std::optional<Item> found;
   while (!found) {
     uint8_t opcode = 0;
-    if (!input_.byte(opcode, "the records: the file has no end mark")) return false;
+    if (!input_.byte(opcode, "the next record (the EOF marker is missing)")) return false;
     if (!record(opcode, found)) return false;
   }
   item = *found;
@@ -87,30 +87,32 @@ bool RdbReader::record(uint8_t opcode, std::optional<Item>& found) {
     case rdb::kResizeDb:
       return resize(found);
     case rdb::kExpireTime:
-      if (!input_.integer(time, 4, "a deadline")) return false;
+      if (!input_.integer(time, 4, "an expiration time")) return false;
       next_expiry_ms_ = int64_t{static_cast<int32_t>(time)} * 1000;
       return true;
     case rdb::kExpireTimeMs:
-      if (!input_.integer(time, 8, "a deadline")) return false;
+      if (!input_.integer(time, 8, "an expiration time")) return false;
       next_expiry_ms_ = shift_expiry(static_cast<int64_t>(time), unix_epoch_);
       return true;
     case rdb::kIdle:
       return input_.length(ignored, "an idle time");
     case rdb::kFreq:
-      return input_.integer(ignored, 1, "a frequency of use");
+      return input_.integer(ignored, 1, "an LFU counter");
     case rdb::kFunction2:
       found = Item::kLibrary;
-      return input_.string(value_, value_memory_, "a library of functions");
+      return input_.string(value_, value_memory_, "a function library");
     case rdb::kFunctionPreGa:
       return read_old_format_library();
     case rdb::kSlotInfo:  // a slot's number, its keys, and those with a TTL
-      return input_.length(ignored, "a slot") && input_.length(ignored, "a slot") &&
-             input_.length(ignored, "a slot");
+      return input_.length(ignored, "slot information") &&
+             input_.length(ignored, "slot information") &&
+             input_.length(ignored, "slot information");
     case rdb::kKeyMetadata:
       if (version_ < rdb::kVersionOfValkey) return key_with_metadata(found);
-      return input_.fail(input_.offset() - 1,
-                         "the file was saved while slots were moved to this node, and has only a "
-                         "part of their keys: save it again when the migration has ended");
+      return input_.fail(
+          input_.offset() - 1,
+          "the file was saved while slots were being imported and contains only some of "
+          "their keys; save it again after the import has finished");
     case rdb::kHashTemplate:
       if (rdb::dialect_of(version_) != rdb::Dialect::kRedis) break;
       return read_hash_template(input_, hash_templates_);
@@ -134,9 +136,10 @@ bool RdbReader::aux() {
   if (!input_.string(name, key_, "the name of an AUX field")) return false;
   if (name.data() != key_.data()) key_.assign(name);
   if (key_ == "shard-id" || key_ == "shard-count") {
-    return input_.fail(input_.offset(),
-                       "this is one of several files of a Dragonfly snapshot (.dfs), with only a "
-                       "part of the keys: send Dragonfly SAVE RDB, and use that file");
+    return input_.fail(
+        input_.offset(),
+        "this file is one part of a multi-file Dragonfly snapshot (.dfs) and contains only "
+        "some of the keys; run SAVE RDB on Dragonfly and use the resulting file");
   }
   return input_.string(value_, value_memory_, "an AUX field");
 }
@@ -144,10 +147,12 @@ bool RdbReader::aux() {
 bool RdbReader::select_database() {
   const uint64_t at = input_.offset() - 1;
   uint64_t number = 0;
-  if (!input_.length(number, "the number of a database")) return false;
+  if (!input_.length(number, "a database number")) return false;
   if (number >= data::Databases::kMax) {
-    return input_.fail(at, fmt::format("the file has a database {}, but the highest one here is {}",
-                                       number, data::Databases::kMax - 1));
+    return input_.fail(
+        at, fmt::format(
+                "the file contains database {}, but the highest supported database number is {}",
+                number, data::Databases::kMax - 1));
   }
   database_ = static_cast<uint32_t>(number);
   return true;
@@ -163,8 +168,8 @@ bool RdbReader::resize(std::optional<Item>& found) {
 bool RdbReader::skip_key_flags() {
   constexpr uint64_t kMemcachedFlagsFollow = 2;
   uint64_t flags = 0;
-  return input_.integer(flags, 4, "the flags of a key") &&
-         input_.skip((flags & kMemcachedFlagsFollow) != 0 ? 4 : 0, "the flags of a key");
+  return input_.integer(flags, 4, "key flags") &&
+         input_.skip((flags & kMemcachedFlagsFollow) != 0 ? 4 : 0, "key flags");
 }
 
 bool RdbReader::key_with_metadata(std::optional<Item>& found) {
@@ -180,15 +185,14 @@ bool RdbReader::read_key_of_type(uint8_t type, std::string unsupported,
   constexpr uint8_t kTypeMax = 0x7f;  // types count up from 0, other records down from 0xff
   const uint64_t at = input_.offset() - 1;
   const auto unknown = [&](const std::string& what) {
-    return input_.fail(
-        at, fmt::format("{} {:#04x} of RDB version {} is not known here", what, type, version_));
+    return input_.fail(at, fmt::format("{} {:#04x} in RDB version {}", what, type, version_));
   };
-  if (type > kTypeMax) return unknown("the record");
+  if (type > kTypeMax) return unknown("unknown opcode");
   std::string_view key;
   if (!input_.string(key, key_, "a key")) return false;
   if (key.data() != key_.data()) key_.assign(key);
   const std::optional<uint8_t> code = known_type(type, version_);
-  if (!code) return unknown("key " + printable_key(key_) + ": the type");
+  if (!code) return unknown("key " + printable_key(key_) + ": unknown value type");
   expiry_ms_ = std::exchange(next_expiry_ms_, kNoExpiry);
   container_ = {};
   value_ = {};
@@ -210,7 +214,7 @@ bool RdbReader::read_key_of_type(uint8_t type, std::string unsupported,
     value_ = value_memory_ = std::move(value.unsupported);
     return options_.report_unsupported ||
            input_.fail(
-               at, fmt::format("key {}: RaftKV can't hold keys {}", printable_key(key_), value_));
+               at, fmt::format("key {}: RaftKV cannot store keys {}", printable_key(key_), value_));
   }
   const bool is_empty_container = !is_string && container_.type() == data::Type::kString;
   if (!is_empty_container) found = Item::kKey;
@@ -222,9 +226,9 @@ bool RdbReader::read_key_of_type(uint8_t type, std::string unsupported,
 bool RdbReader::read_old_format_library() {
   const uint64_t at = input_.offset() - 1;
   std::string_view name;
-  if (!input_.string(name, value_memory_, "a library of functions")) return false;
-  return input_.fail(at, fmt::format("the file holds a library of functions ({}) in the form of a "
-                                     "release candidate of Redis 7.0, which is not known here",
+  if (!input_.string(name, value_memory_, "a function library")) return false;
+  return input_.fail(at, fmt::format("function library {} was saved by a Redis 7.0 release "
+                                     "candidate, whose format is not supported",
                                      printable_key(name)));
 }
 
@@ -232,9 +236,8 @@ bool RdbReader::module_data() {
   const uint64_t at = input_.offset() - 1;
   if (!skip_module_data(input_, key_)) return false;
   return options_.report_unsupported ||
-         input_.fail(
-             at, fmt::format("the file holds data of the module '{}', which does not exist here",
-                             key_));
+         input_.fail(at,
+                     fmt::format("the file contains data from the unsupported module '{}'", key_));
 }
 
 bool RdbReader::end() {
@@ -245,19 +248,20 @@ bool RdbReader::end() {
     if (!input_.integer(stored, 8, "the checksum")) return false;
     checksum_missing_ = stored == 0 && computed != 0;
     if (stored != computed && !checksum_missing_) {
-      return input_.fail(at, fmt::format("the file is damaged: its checksum is {:016x}, but its "
-                                         "bytes have {:016x}",
-                                         stored, computed));
+      return input_.fail(
+          at,
+          fmt::format("the file is damaged: checksum mismatch (stored {:016x}, computed {:016x})",
+                      stored, computed));
     }
   } else {
     checksum_missing_ = true;
   }
   if (checksum_missing_ && options_.own) {
-    return input_.fail(at, "the file has no checksum, but must have one");
+    return input_.fail(at, "the required checksum is missing");
   }
   const uint64_t end = input_.offset();
   if (!input_.at_end() && !skip_padding())
-    return input_.fail(end, "bytes follow behind the end mark");
+    return input_.fail(end, "unexpected data after the EOF marker");
   ended_ = true;
   return true;
 }

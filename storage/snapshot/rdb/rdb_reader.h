@@ -38,8 +38,7 @@ class RdbReader {
     kKey,      // database(), key(), expiry_ms(), type(), and value() of a string, else container()
     kLibrary,  // value(): the code of a library of functions
     // These two only with RdbReaderOptions::report_unsupported:
-    kUnsupportedKey,  // database(), key(), and value(), which completes "keys ...": "of the type
-                      // array"
+    kUnsupportedKey,  // database(), key(), and value(), which completes "keys ...": "of type array"
     kModuleData,      // name() of a module that has data apart from keys
     kEnd,             // the file is whole and its checksum is right; nothing follows it
   };

@@ -81,7 +81,7 @@ bool decode_members(ValueInput& input, Set::Editor& set) {
   }
   for (; members != 0; --members) {
     if (!input.bytes.string(member, memory, "a member")) return false;
-    if (!set.add(member)) return input.refuse("a member comes twice");
+    if (!set.add(member)) return input.refuse("duplicate set member");
     std::optional<uint64_t> expiry;
     if (input.code == kSetOfDragonfly && !read_dragonfly_ttl(input, expiry)) return false;
     if (expiry) input.unsupported = kWithMemberTtls;
@@ -111,7 +111,7 @@ bool decode_packed(ValueInput& input, Set::Editor& set) {
   const auto visit = [&](std::string_view member) { return set.add(member); };
   const bool whole =
       input.code == kTypeSetIntset ? read_integers(packed, visit) : read_listpack(packed, visit);
-  return whole || input.refuse("a packed set is damaged");
+  return whole || input.refuse("invalid packed set");
 }
 
 bool decode_set(ValueInput& input, data::ValueRef& value) {
@@ -120,7 +120,7 @@ bool decode_set(ValueInput& input, data::ValueRef& value) {
   Set::Editor set(trees, lazy_free);
   const bool packed = input.code == kTypeSetIntset || input.code == kSetListpack;
   if (!(packed ? decode_packed(input, set) : decode_members(input, set))) return false;
-  if (set.size() == 0) return input.accept_empty("a set has no members");
+  if (set.size() == 0) return input.accept_empty("set has no members");
   value = data::ValueRef(data::Type::kSet, std::move(trees));
   return true;
 }

@@ -66,7 +66,7 @@ bool read_text_score(ValueInput& input, double& score) {
   if (!input.bytes.byte(length, "a score")) return false;
   if (length >= kNotANumber) {
     score = length == kInfinity ? INFINITY : -INFINITY;
-    return length != kNotANumber || input.refuse("a score is not a number");
+    return length != kNotANumber || input.refuse("score is not a number");
   }
   std::string digits;
   while (length != 0) {
@@ -78,7 +78,7 @@ bool read_text_score(ValueInput& input, double& score) {
   }
   const auto value = data::parse_score(digits);
   score = value.value_or(0);
-  return value || input.refuse("a score is not a number");
+  return value || input.refuse("score is not a number");
 }
 
 bool read_score(ValueInput& input, double& score) {
@@ -86,7 +86,7 @@ bool read_score(ValueInput& input, double& score) {
   uint64_t bits = 0;
   if (!input.bytes.integer(bits, sizeof(bits), "a score")) return false;
   std::memcpy(&score, &bits, sizeof(score));
-  return !std::isnan(score) || input.refuse("a score is not a number");
+  return !std::isnan(score) || input.refuse("score is not a number");
 }
 
 bool decode_members(ValueInput& input, SortedSet::Editor& set) {
@@ -101,7 +101,7 @@ bool decode_members(ValueInput& input, SortedSet::Editor& set) {
     if (!input.bytes.string(text, memory, "a member")) return false;
     member = text;
     if (!read_score(input, score)) return false;
-    if (set.score(member)) return input.refuse("a member comes twice");
+    if (set.score(member)) return input.refuse("duplicate sorted set member");
     set.set(member, score);
   }
   return true;
@@ -126,7 +126,7 @@ bool decode_packed(ValueInput& input, SortedSet::Editor& set) {
   };
   const bool whole =
       input.code == kSortedSetZiplist ? read_ziplist(packed, visit) : read_listpack(packed, visit);
-  return (whole && !has_member) || input.refuse("a packed sorted set is damaged");
+  return (whole && !has_member) || input.refuse("invalid packed sorted set");
 }
 
 bool decode_sorted_set(ValueInput& input, data::ValueRef& value) {
@@ -135,7 +135,7 @@ bool decode_sorted_set(ValueInput& input, data::ValueRef& value) {
   SortedSet::Editor set(trees, lazy_free);
   const bool packed = input.code == kSortedSetZiplist || input.code == kSortedSetListpack;
   if (!(packed ? decode_packed(input, set) : decode_members(input, set))) return false;
-  if (set.size() == 0) return input.accept_empty("a sorted set has no members");
+  if (set.size() == 0) return input.accept_empty("sorted set has no members");
   value = data::ValueRef(SortedSet::kType, std::move(trees));
   return true;
 }

@@ -205,29 +205,29 @@ void encode_stream(const data::ValueRef& value, RdbEncoder& out) {
 // --- reading -----------------------------------------------------------------------------------
 
 bool read_bytes(RdbInput& in, StreamId& id) {
-  if (!in.integer(id.ms, 8, "an ID") || !in.integer(id.seq, 8, "an ID")) return false;
+  if (!in.integer(id.ms, 8, "a stream ID") || !in.integer(id.seq, 8, "a stream ID")) return false;
   id = {__builtin_bswap64(id.ms), __builtin_bswap64(id.seq)};
   return true;
 }
 
 bool read_lengths(RdbInput& in, StreamId& id) {
-  return in.length(id.ms, "an ID") && in.length(id.seq, "an ID");
+  return in.length(id.ms, "a stream ID") && in.length(id.seq, "a stream ID");
 }
 
 bool read_nodes(RdbInput& in, Stream::Editor& stream) {
   uint64_t nodes = 0;
   std::string memory;
   std::string_view listpack;
-  if (!in.length(nodes, "the number of nodes")) return false;
+  if (!in.length(nodes, "the number of stream nodes")) return false;
   for (; nodes != 0; --nodes) {
     uint64_t size = 0;
     StreamId id;
-    if (!in.length(size, "the size of an ID")) return false;
-    if (size != sizeof(id)) return in.fail(in.offset(), "an ID has another size");
-    if (!read_bytes(in, id) || !in.string(listpack, memory, "entries of a stream")) return false;
+    if (!in.length(size, "the size of a stream ID")) return false;
+    if (size != sizeof(id)) return in.fail(in.offset(), "invalid stream ID size");
+    if (!read_bytes(in, id) || !in.string(listpack, memory, "a stream node")) return false;
     StreamNodeReader node(id, listpack);
     if (!node.read_head() || !node.read_entries(stream))
-      return in.fail(in.offset(), "entries are damaged");
+      return in.fail(in.offset(), "invalid stream entries");
   }
   return true;
 }
@@ -240,18 +240,18 @@ bool read_head(ValueInput& input, Stream::Editor& stream) {
   // Some Redis files state too many entries, and Redis loads them. So use the number actually read,
   // and refuse a mismatch only in RaftKV's own files.
   if (entries != stream.size() && input.exact) {
-    return input.refuse("a stream has another number of entries");
+    return input.refuse("stream length does not match the number of entries");
   }
   entries = head.entries_added = stream.size();
   if (input.code != kTypeStreamV1) {
     StreamId first_id;  // not needed: the entries tell it
     if (!read_lengths(in, first_id) || !read_lengths(in, head.max_deleted_id) ||
-        !in.length(head.entries_added, "the number of all entries")) {
+        !in.length(head.entries_added, "the entries-added counter")) {
       return false;
     }
   }
   if (entries != 0 && stream.at(entries - 1).id() > head.last_id) {
-    return input.refuse("an entry has a higher ID than the last one");
+    return input.refuse("stream entry ID is greater than the stream's last ID");
   }
   stream.set_head(head);
   return true;
@@ -270,8 +270,8 @@ bool read_pending(ValueInput& input, std::vector<PendingEntry>& pending) {
   for (; left != 0; --left) {
     PendingEntry entry;
     uint64_t time_ms = 0;
-    if (!read_bytes(in, entry.id) || !in.integer(time_ms, 8, "the time of a delivery") ||
-        !in.length(entry.delivery.count, "the number of deliveries")) {
+    if (!read_bytes(in, entry.id) || !in.integer(time_ms, 8, "a delivery time") ||
+        !in.length(entry.delivery.count, "a delivery count")) {
       return false;
     }
     entry.delivery.time_ms = input.time(time_ms);
@@ -287,13 +287,13 @@ bool read_pending(ValueInput& input, std::vector<PendingEntry>& pending) {
 template <typename Visit>
 bool read_pending_ids(ValueInput& input, std::vector<PendingEntry>& pending, Visit visit) {
   uint64_t left = 0;
-  if (!input.bytes.length(left, "the number of a consumer's entries")) return false;
+  if (!input.bytes.length(left, "a consumer's pending entry count")) return false;
   for (; left != 0; --left) {
     StreamId id;
     if (!read_bytes(input.bytes, id)) return false;
     const auto at = std::ranges::lower_bound(pending, id, {}, &PendingEntry::id);
     if (at == pending.end() || at->id != id || at->taken) {
-      return input.refuse("a consumer has an entry that its group has not given to it");
+      return input.refuse("consumer has a pending entry that its group did not assign to it");
     }
     at->taken = true;
     visit(*at);
@@ -316,14 +316,14 @@ bool read_consumers(ValueInput& input, uint64_t group, StreamGroups::Editor& gro
     uint64_t seen_ms = 0;
     if (!in.string(text, memory, "a consumer")) return false;
     const std::string name(text);
-    if (!in.integer(seen_ms, 8, "the time of a consumer")) return false;
+    if (!in.integer(seen_ms, 8, "a consumer timestamp")) return false;
     uint64_t active_ms = seen_ms;
     if (input.code >= kTypeStreamWithActiveTimes &&
-        !in.integer(active_ms, 8, "the time of a consumer")) {
+        !in.integer(active_ms, 8, "a consumer timestamp")) {
       return false;
     }
     if (groups.find_consumer(group, name) || !groups.is_collision_free(group, name)) {
-      return input.refuse("a consumer comes twice");
+      return input.refuse("duplicate consumer");
     }
     const uint64_t consumer = groups.touch_consumer(group, name, input.time(seen_ms));
     groups.set_active(group, consumer, active_time(input, active_ms));
@@ -339,7 +339,7 @@ bool read_consumers(ValueInput& input, uint64_t group, StreamGroups::Editor& gro
   if (input.code >= kTypeStreamWithReleased && !read_pending_ids(input, pending, release))
     return false;
   return std::ranges::all_of(pending, &PendingEntry::taken) ||
-         input.refuse("a pending entry has no consumer");
+         input.refuse("pending entry has no consumer");
 }
 
 bool read_groups(ValueInput& input, Stream::Editor& stream) {
@@ -348,19 +348,19 @@ bool read_groups(ValueInput& input, Stream::Editor& stream) {
   std::string memory;
   std::string_view text;
   uint64_t left = 0;
-  if (!in.length(left, "the number of groups")) return false;
+  if (!in.length(left, "the number of consumer groups")) return false;
   for (; left != 0; --left) {
-    if (!in.string(text, memory, "a group")) return false;
+    if (!in.string(text, memory, "a consumer group")) return false;
     const std::string name(text);
     if (groups.find(name) || !groups.is_collision_free(name)) {
-      return input.refuse("a group comes twice");
+      return input.refuse("duplicate consumer group");
     }
     StreamId last_id;
     uint64_t entries_read = 0;
     if (!read_lengths(in, last_id)) return false;
     if (input.code == kTypeStreamV1) {
       entries_read = static_cast<uint64_t>(stream.extent().entries_added_at(last_id));
-    } else if (!in.length(entries_read, "the number of entries that were read")) {
+    } else if (!in.length(entries_read, "the entries-read counter")) {
       return false;
     }
     const uint64_t group = groups.create(name, last_id, static_cast<int64_t>(entries_read));
@@ -370,7 +370,7 @@ bool read_groups(ValueInput& input, Stream::Editor& stream) {
 }
 
 bool read_active_times(ValueInput& input, StreamGroups::Editor groups) {
-  constexpr const char* kWhat = "the active times of consumers";
+  constexpr const char* kWhat = "the consumer active-time list";
   RdbInput& in = input.bytes;
   if (!in.skip_if(kActiveTimesField)) return !in.failed();
   std::vector<std::pair<uint64_t, uint64_t>> consumers;  // the numbers of group and consumer
@@ -389,9 +389,10 @@ bool read_active_times(ValueInput& input, StreamGroups::Editor groups) {
       const auto [group, consumer] = consumers[done++];
       groups.set_active(group, consumer, active_time(input, unix_ms));
     }
-    if (bytes != 0) return input.refuse("there are more active times than consumers");
+    if (bytes != 0)
+      return input.refuse("the list of active times has more entries than there are consumers");
   } while (in.skip_if(kActiveTimesField));
-  return done == consumers.size() ? !in.failed() : input.refuse("a consumer has no active time");
+  return done == consumers.size() ? !in.failed() : input.refuse("consumer has no active time");
 }
 
 // Reads one producer's messages. Adding one takes time linear in the producer's name. Duplicates
@@ -403,23 +404,23 @@ bool read_messages(ValueInput& input, StreamProducers::Editor& producers) {
   uint64_t left = 0;
   if (!in.string(text, memory, "a producer")) return false;
   const std::string producer(text);
-  if (!in.length(left, "the number of a producer's messages")) return false;
+  if (!in.length(left, "a producer's message count")) return false;
   if (left > producers.state().messages_max || producers.count(producer) != 0) {
-    return input.refuse("a producer of a stream is there twice, or has too many messages");
+    return input.refuse("stream producer is a duplicate or has too many messages");
   }
   for (; left != 0; --left) {
     StreamId id;
-    if (!in.string(text, memory, "a message of a producer")) return false;
+    if (!in.string(text, memory, "a producer message")) return false;
     const std::string name(text);
     if (!read_lengths(in, id)) return false;
-    if (producers.find(producer, name)) return input.refuse("a producer has a message twice");
+    if (producers.find(producer, name)) return input.refuse("duplicate producer message");
     producers.add({producer, name, id});
   }
   return true;
 }
 
 bool read_producers(ValueInput& input, StreamProducers::Editor producers) {
-  constexpr const char* kWhat = "the producers of a stream";
+  constexpr const char* kWhat = "stream producer state";
   RdbInput& in = input.bytes;
   StreamProducers::State state;
   uint64_t left = 0;
@@ -429,7 +430,7 @@ bool read_producers(ValueInput& input, StreamProducers::Editor producers) {
   }
   if (state.duration_s == 0 || state.duration_s > StreamProducers::kDurationMaxS ||
       state.messages_max == 0 || state.messages_max > StreamProducers::kMessagesMax) {
-    return input.refuse("a setting for the producers of a stream is out of range");
+    return input.refuse("stream producer setting is out of range");
   }
   producers.set_state(state);
   for (; left != 0; --left) {

@@ -11,21 +11,21 @@ namespace raftkv::storage {
 namespace {
 
 bool skip_array_element(RdbInput& in) {
-  constexpr const char* kWhat = "an element of an array";
+  constexpr const char* kWhat = "an array element";
   enum Form : uint8_t { kString, kInteger, kDouble, kShortString };
   uint64_t ignored = 0;
   uint64_t form = 0;
-  if (!in.length(ignored, "an index of an array") || !in.length(form, kWhat)) return false;
+  if (!in.length(ignored, "an array index") || !in.length(form, kWhat)) return false;
   if (form == kInteger || form == kDouble) return in.integer(ignored, 8, kWhat);
   if (form == kString || form == kShortString) return in.skip_string(kWhat);
-  return in.fail(in.offset(), fmt::format("an array has no element of kind {}", form));
+  return in.fail(in.offset(), fmt::format("unknown array element type {}", form));
 }
 
 bool skip_array(RdbInput& in) {
   uint64_t left = 0;
   uint64_t has_cursor = 0;
   uint64_t cursor = 0;
-  if (!in.length(left, "the size of an array") || !in.length(has_cursor, "an array")) return false;
+  if (!in.length(left, "the array size") || !in.length(has_cursor, "an array")) return false;
   if (has_cursor != 0 && !in.length(cursor, "an array")) return false;
   for (; left != 0; --left) {
     if (!skip_array_element(in)) return false;
@@ -112,7 +112,7 @@ bool skip_module_data(RdbInput& in, std::string& module_name) {
 }
 
 bool skip_key_metadata(RdbInput& in) {
-  constexpr const char* kWhat = "the metadata of a key";
+  constexpr const char* kWhat = "key metadata";
   uint64_t left = 0;
   if (!in.length(left, kWhat)) return false;
   for (uint64_t name = 0; left != 0; --left) {
@@ -127,7 +127,7 @@ bool is_unsupported_type(uint8_t code) {
 
 bool skip_unsupported_value(uint8_t code, RdbInput& in, std::string& what) {
   const UnsupportedType& type = *find_unsupported_type(code);
-  what = fmt::format("of the type {}", type.name);
+  what = fmt::format("of type {}", type.name);
   return type.skip(in);
 }
 

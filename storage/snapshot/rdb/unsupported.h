@@ -20,6 +20,6 @@ bool is_unsupported_type(uint8_t code);
 [[nodiscard]] bool skip_key_metadata(RdbInput& in);
 
 // The text of ValueInput::unsupported for a key to which a module has attached metadata.
-inline constexpr char kWithKeyMetadata[] = "with metadata of a module";
+inline constexpr char kWithKeyMetadata[] = "with module metadata";
 
 }  // namespace raftkv::storage

@@ -126,24 +126,23 @@ class Password(ClusterTestCase):
     def test_the_password_changes_while_everybody_is_served(self):
         with self.leader.connect() as connected:
             self.cluster.write_passwords("the new one", self.PASSWORD)
-            self.hang_up("take effect now")
+            self.hang_up("are now in effect")
             self.assertEqual(self.stranger().call("AUTH", "the new one"), "OK")
             self.assertEqual(self.stranger().call("AUTH", self.PASSWORD), "OK")
             self.cluster.write_passwords("the new one")
-            self.hang_up("take effect now")
+            self.hang_up("are now in effect")
             self.assertEqual(self.stranger().call("AUTH", self.PASSWORD), WRONGPASS)
             self.assertEqual(connected.call("SET", "x", "1"), "OK")
             # A file that is not valid changes nothing.
             self.cluster.write_passwords()
-            self.hang_up("The previous passwords stay in force")
+            self.hang_up("The previous passwords remain in effect")
             self.assertEqual(self.stranger().call("PING"), NOAUTH)
             self.assertEqual(self.stranger().call("AUTH", "the new one"), "OK")
             self.cluster.write_passwords(self.PASSWORD)
-            self.hang_up("take effect now")
+            self.hang_up("are now in effect")
 
     def test_the_command_line_client_logs_in(self):
-        self.assertEqual(self.cluster.run_cli("put", "--key", "cli", "--value", "1").stdout, "OK\n")
-        self.assertEqual(self.cluster.run_cli("incr", "--key", "cli").stdout, "2\n")
+        self.assertEqual(self.cluster.run_cli("put", "--key", "cli", "--value", "2").stdout, "OK\n")
         status = self.cluster.run_cli("status")
         self.assertEqual(status.returncode, 0, status)
         self.assertEqual(self.cluster.run_cli("members", "list").returncode, 0)
@@ -158,7 +157,7 @@ class Password(ClusterTestCase):
         self.assertEqual(run(f"--password_file={self.cluster.password_file}").stdout, "2\n")
         refused = run()
         self.assertEqual(refused.returncode, 1)
-        self.assertIn("give the password with --password_file", refused.stderr)
+        self.assertIn("Specify the password with --password_file", refused.stderr)
 
 
 class UnauthenticatedConnections(unittest.TestCase):
@@ -222,7 +221,7 @@ class ProtectedMode(unittest.TestCase):
         node = cluster.nodes[0]
         cluster.flags.append(f"--listen={self.outside}:{node.port}")
         node.start()
-        until(lambda: "All other clients get DENIED" in node.log_tail(100), 20, "the warning")
+        until(lambda: "All other clients receive a DENIED error" in node.log_tail(100), 20, "the warning")
 
     def test_a_password_disables_protected_mode(self):
         with self.open_to_the_network(password="x") as cluster:
@@ -231,14 +230,14 @@ class ProtectedMode(unittest.TestCase):
     def test_it_can_be_off_from_the_start_which_is_logged(self):
         with self.open_to_the_network(flags=["--protected_mode=false"]) as cluster:
             self.assertEqual(self.from_outside(cluster.nodes[0], "PING"), "PONG")
-            self.assertIn("can read and change all data", cluster.nodes[0].log_tail())
+            self.assertIn("can read and modify all data", cluster.nodes[0].log_tail())
 
 
 class WithoutSecret(unittest.TestCase):
     """Peers can write. So the empty secret, which anybody can prove, authenticates nobody."""
 
     NO_SECRET = "--cluster_secret_file="
-    ADVICE = "needs a cluster secret"
+    ADVICE = "requires a cluster secret"
 
     def test_a_node_with_peers_does_not_start(self):
         cluster = Cluster(3, [self.NO_SECRET])
@@ -254,7 +253,7 @@ class WithoutSecret(unittest.TestCase):
             self.addCleanup(other.close)
             other.members += f",2@{node.host}:{node.port}@{node.host}:{node.peer_port}"
             other.nodes[0].start()
-            until(lambda: "it does not know the cluster's secret" in node.log_tail(), 20, "the peer is refused")
+            until(lambda: "wrong cluster secret" in node.log_tail(), 20, "the peer is refused")
             self.assertEqual(node.call("SET", "x", "1"), "OK")
 
 
@@ -273,7 +272,7 @@ class HangUp(ClusterTestCase):
     def test_a_node_survives_a_terminal_hangup(self):
         node = self.cluster.nodes[0]
         node.process.send_signal(signal.SIGHUP)
-        until(lambda: "nothing to read again" in node.log_tail(), 5, "the node logs the signal")
+        until(lambda: "no files to reload" in node.log_tail(), 5, "the node logs the signal")
         self.assertEqual(node.call("SET", "x", "1"), "OK")
 
 

@@ -139,7 +139,7 @@ class Hostile(ClusterTestCase):
                 with self.assertRaises(ConnectionLost):
                     self.fail(f"a browser was answered: {browser.read()!r}")
         self.assertIsNone(self.leader.call("GET", "written-by-a-page"))
-        self.assertIn("it speaks HTTP", self.leader.log_tail())
+        self.assertIn("received an HTTP request", self.leader.log_tail())
 
     def throw(self, port, make, connections):
         """Sends the result of make() on many connections, reads a little, and closes them without a proper end."""

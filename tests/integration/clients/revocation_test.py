@@ -163,7 +163,7 @@ class NodeThatIsBehind(unittest.TestCase):
         pathlib.Path(self.node.data_dir, "users").unlink()
         with self.restarted_alone(), connect(self.node) as stranger:
             for command in (("AUTH", "first"), ("INFO",), ("AUTH", "admin", "admin")):
-                self.assertRegex(stranger.call(*command), "^LOADING this node has lost")
+                self.assertRegex(stranger.call(*command), "^LOADING the users file is missing")
         wait_for_file(self.node, b"former")
         self.assertEqual(self.node.call("PING"), "PONG")
         self.assertNotIn("failed to log in", self.node.log_tail(1000))

@@ -52,8 +52,8 @@ class Secure(unittest.TestCase):
             self.assertEqual(node.stdout.readline(), "done\n")
             count = until(lambda: counts(single), 30, "redis-py at the standalone port")
             for url in urls:
-                for command in (["redis-cli", "-c", "-u", url, "--cacert", cacert, "INCR"], [CLI, "incr", "--nodes", url, "--cacert", cacert]):
-                    count += 1
+                count += 1
+                for command in (["redis-cli", "-c", "-u", url, "--cacert", cacert, "INCR"], [CLI, "get", "--nodes", url, "--cacert", cacert]):
                     self.assertEqual(output_of(*command, "app:n").split()[-1], str(count), command)
             self.assertIn("NOPERM", output_of("redis-cli", "-u", urls[1], "--cacert", cacert, "GET", "other"))
 

@@ -207,7 +207,7 @@ class Access(unittest.TestCase):
             self.assertEqual(master_port(cluster.nodes[0]), cluster.nodes[0].single_port)
             self.assertRegex(client.call("SENTINEL", "FAILOVER", NAME), "^NOAUTH")
             self.assertRegex(client.call("CLIENT", "LIST"), "^ERR unknown subcommand")
-            self.assertRegex(client.call("SUBSCRIBE", "x" * 65), "^ERR .* 32 subscriptions of 64 bytes")
+            self.assertRegex(client.call("SUBSCRIBE", "x" * 65), "^ERR .* 32 subscriptions, and each name is limited to 64 bytes")
             self.assertRegex(client.call("AUTH", "wrong"), "^WRONGPASS")
             self.assertEqual(client.call("AUTH", PASSWORD), "OK")
             self.assertRegex(client.call("SENTINEL", "FAILOVER", NAME), "^NOGOODSLAVE")

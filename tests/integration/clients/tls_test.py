@@ -64,7 +64,7 @@ class Required(ClusterTestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.FLAGS = [*CA.server_flags(NODE), "--client_outstanding=1"]
+        cls.FLAGS = CA.server_flags(NODE)
         cls.TLS = CA.context(CLIENT)
         super().setUpClass()
 
@@ -74,8 +74,11 @@ class Required(ClusterTestCase):
     def test_a_held_back_pipeline_goes_on_although_the_socket_is_silent(self):
         for node in (self.cluster.wait_leader(), self.cluster.followers()[0]):
             with self.single(node) as connection:
-                connection.send_raw(encode("INCR", node.id) * 20 + b"PING\r\n" * 1000)
-                self.assertEqual([connection.read() for _ in range(1020)], [*range(1, 21), *["PONG"] * 1000])
+                # Each WAIT holds the pipeline back until its INCR is committed, and the server stops reading
+                # meanwhile. The PINGs fill a second TLS record.
+                connection.send_raw((encode("INCR", node.id) + encode("WAIT", 0, 0)) * 20 + b"PING\r\n" * 4000)
+                self.assertEqual([connection.read() for _ in range(40)][::2], [*range(1, 21)])
+                self.assertEqual([connection.read() for _ in range(4000)], ["PONG"] * 4000)
 
     def test_the_sentinel_port_requires_tls_too(self):
         address = self.cluster.nodes[0].sentinel_address
@@ -141,12 +144,12 @@ class Required(ClusterTestCase):
     def test_a_refused_client_and_the_node_both_say_why(self):
         node, other = self.cluster.nodes[0], Authority(HOME, "other")
         cases = (
-            ([], "requires TLS", "it does not use TLS"),
-            (CA.cli_flags(), "it requires a client certificate", "it has no client certificate"),
-            (CA.cli_flags(CA.issue("old", days=-1)), "our certificate, which has expired", "certificate has expired"),
+            ([], "requires TLS", "the client is not using TLS"),
+            (CA.cli_flags(), "requires a client certificate", "did not present a certificate"),
+            (CA.cli_flags(CA.issue("old", days=-1)), "our certificate because it has expired", "certificate has expired"),
             (CA.cli_flags(other.issue("foreign")), "it does not trust the issuer", "unable to get local issuer"),
-            (other.cli_flags(CLIENT), "we refuse its certificate: unable to get local issuer", "it does not trust the issuer"),
-            ([*CA.cli_flags(CLIENT), "--sni", "elsewhere"], "hostname mismatch", "it refuses our certificate\n"),
+            (other.cli_flags(CLIENT), "the remote certificate: unable to get local issuer", "it does not trust the issuer"),
+            ([*CA.cli_flags(CLIENT), "--sni", "elsewhere"], "hostname mismatch", "rejected our certificate\n"),
         )
         for flags, at_client, at_node in cases:
             with self.subTest(at_client):
@@ -203,7 +206,7 @@ class Required(ClusterTestCase):
         for context, reply in ((None, "DENIED the leader requires TLS"), (anonymous, "requires a client certificate"), (self.TLS, "PONG")):
             with Connection((HOST, weak.single_port), 20 * TIME_FACTOR, context) as connection:
                 self.assertIn(reply, connection.call("PING"))
-        until(lambda: "setting tls is not the same" in cli(weak, "doctor", *CA.cli_flags(CLIENT))[1], 20, "a finding", pause=0.1)
+        until(lambda: "setting tls differs" in cli(weak, "doctor", *CA.cli_flags(CLIENT))[1], 20, "a finding", pause=0.1)
 
     def test_tls_1_2_has_only_strong_ciphers(self):
         context = CA.context(CLIENT)
@@ -236,9 +239,9 @@ class Files(unittest.TestCase):
             with node.connect() as earlier:
                 short = CA.issue("short", days=3)
                 for files, error in (
-                    ((short.cert, NODE.key), "is not the key of"),
+                    ((short.cert, NODE.key), "the private key does not match"),
                     (CA.issue("past", days=-1), "has expired"),
-                    (CA.issue("elsewhere", hosts="IP:10.9.9.9,DNS:localhost"), f"is not for {HOST}"),
+                    (CA.issue("elsewhere", hosts="IP:10.9.9.9,DNS:localhost"), f"is not valid for {HOST}"),
                 ):
                     mount(*files)
                     until(lambda error=error: error in doctor(), 20, f"the doctor says {error}", pause=0.1)
@@ -246,7 +249,7 @@ class Files(unittest.TestCase):
                     self.assertEqual(shown_name(node), "node")
                 self.assertEqual(metric(node, "tls_reload_failed"), 1)
                 mount(*short)
-                until(lambda: "certificate of n1 expires in" in doctor(), 20, "the doctor warns", pause=0.1)
+                until(lambda: "n1's certificate expires in" in doctor(), 20, "the doctor warns", pause=0.1)
                 self.assertEqual(shown_name(node), "short")
                 until(lambda: metric(node, "tls_reload_failed") == 0, 10, "the failure is over")
                 left_s = metric(node, "tls_certificate_expiry_timestamp_seconds") - time.time()
@@ -258,14 +261,14 @@ class Files(unittest.TestCase):
         trusting.check_hostname, trusting.verify_mode = False, ssl.CERT_NONE
         with Cluster(1, CA.server_flags(CA.issue("expired", days=-1)), tls=trusting) as cluster:
             node = cluster.nodes[0]
-            self.assertIn("certificate has expired)\nRenew", cli(node, "doctor", *CA.cli_flags(CLIENT))[1])
+            self.assertIn("certificate has expired)\nEither the node's certificate", cli(node, "doctor", *CA.cli_flags(CLIENT))[1])
             until(lambda: "expired 24 h ago" in cli(node, "doctor", "--insecure", *CA.cli_flags(CLIENT))[1], 20, "a finding")
 
     def test_a_node_that_starts_with_the_certificate_of_another_host_says_so(self):
         with Cluster(1, CA.server_flags(CA.issue("stranger", hosts="DNS:*.example.net"), "allow")) as cluster:
             node = cluster.nodes[0]
-            until(lambda: f"warning: The certificate of n1 is not for {HOST}" in cli(node, "doctor")[1], 20, "a finding")
-            self.assertIn("mismatch)\nGive the node a certificate", cli(node, "doctor", *CA.cli_flags(CLIENT))[1])
+            until(lambda: f"warning: n1's certificate is not valid for {HOST}" in cli(node, "doctor")[1], 20, "a finding")
+            self.assertIn("mismatch)\nIssue a certificate that matches", cli(node, "doctor", *CA.cli_flags(CLIENT))[1])
 
     def test_the_first_expiry_of_all_authorities_in_use_is_watched(self):
         issuer, of_clients = Authority(HOME, "issuer", days=5), Authority(HOME, "of-clients", days=2)
@@ -283,18 +286,18 @@ class Files(unittest.TestCase):
                 bundle = pathlib.Path(HOME, f"bundle{number}.crt")
                 bundle.write_text("".join(pathlib.Path(file).read_text() for file in files))
                 self.assertEqual(node.call("CONFIG", "SET", "tls-ca-cert-file", str(bundle), "tls-auth-clients", auth_clients), "OK")
-                words = f"authority {named}, which n1 relies on, expires" if named else "All is well"
+                words = f"CA certificate {named}, which n1 relies on, expires" if named else "All is well"
                 until(lambda words=words: words in cli(node, "doctor")[1], 20, words, pause=0.1)
                 left_s = metric(node, "tls_certificate_expiry_timestamp_seconds") - time.time()
                 self.assertAlmostEqual(left_s, days * 86400, delta=3600)
 
     def test_a_node_does_not_start_without_usable_files(self):
         for flags, error in (
-            (["--tls=require"], "needs --tls_cert_file"),
+            (["--tls=require"], "requires --tls_cert_file"),
             (CA.server_flags(NODE)[:3], "--tls_auth_clients=no"),
-            (CA.server_flags(Pair(NODE.cert, "/missing")), "--tls_key_file=/missing: it can't be read"),
+            (CA.server_flags(Pair(NODE.cert, "/missing")), "--tls_key_file=/missing: could not read the file"),
             (CA.server_flags(Pair(NODE.key, NODE.key)), "no certificate in PEM format"),
-            ([*CA.server_flags(NODE), "--tls_protocols=TLSv1.1"], "give TLSv1.2, TLSv1.3 or both"),
+            ([*CA.server_flags(NODE), "--tls_protocols=TLSv1.1"], "specify TLSv1.2, TLSv1.3 or both"),
         ):
             code, text = run(SERVER, f"--data_dir={HOME}/never", *flags)
             self.assertNotEqual(code, 0)
@@ -306,7 +309,7 @@ class SwitchToTls(unittest.TestCase):
         with Cluster(1) as cluster, cluster.nodes[0].connect() as plain:
             node = cluster.nodes[0]
             files = ["tls-cert-file", NODE.cert, "tls-auth-clients", "no", "tls-key-file"]
-            self.assertIn("is not the key of", plain.call("CONFIG", "SET", "tls", "allow", *files, CLIENT.key))
+            self.assertIn("the private key does not match", plain.call("CONFIG", "SET", "tls", "allow", *files, CLIENT.key))
             self.assertEqual(plain.call("CONFIG", "GET", "tls"), [b"tls", b"off"])
             self.assertEqual(plain.call("CONFIG", "SET", "tls", "allow", *files, NODE.key), "OK")
             self.assertEqual(node.call("INCR", "n"), 1)
@@ -432,7 +435,7 @@ class Capture(unittest.TestCase):
             for node in set(cluster.nodes) - {late}:
                 until(lambda node=node: compacted(node), 30, f"{node} has the key only in its snapshot", pause=0.1)
             cluster.wait_caught_up(late.start())
-            until(lambda: "snapshot's connection" in late.log_tail(), 20, "a snapshot was sent")
+            until(lambda: "snapshot connection" in late.log_tail(), 20, "a snapshot was sent")
             sent = ""
             for node in cluster.nodes:
                 with open(f"{node.home}/trace") as file:
@@ -453,7 +456,7 @@ class StartScript(unittest.TestCase):
         self.addCleanup(run, f"{SCRIPTS}/stop_cluster.sh", "--dir", home, **more)
         code, text = run(f"{SCRIPTS}/start_cluster.sh", "--tls", "--nodes=1", f"--port={port}", "--standalone=0", f"--dir={home}", **more)
         self.assertEqual(code, 0, text)
-        line = next(line for line in text.splitlines() if " talks to it" in line).split(" talks to it")[0]
+        line = next(line for line in text.splitlines() if line.startswith("Connect with ")).removeprefix("Connect with ")
         self.assertIn("--tls", line)
         self.assertEqual(run(*line.split(), "SET", "k", "v"), (0, "OK\n"))
         code, text = run(f"{SCRIPTS}/demo.sh", "--dir", home, **more)

@@ -56,8 +56,8 @@ class UnixSocket(unittest.TestCase):
                 self.assertEqual(ended.returncode, 1)
                 return ended.stderr
 
-            self.assertIn("another process listens there", error_of_second_node(node.path))
-            self.assertIn("more than 107 bytes", error_of_second_node(node.path + "s"))
+            self.assertIn("another process is listening on this path", error_of_second_node(node.path))
+            self.assertIn("longer than 107 bytes", error_of_second_node(node.path + "s"))
             precious = os.path.join(self.folder, "precious")
             open(precious, "w").close()
             self.assertIn("not a socket", error_of_second_node(precious))

@@ -150,10 +150,10 @@ class AccessControl(ClusterTestCase):
                 shown.append(monitor.read())
         events = str(self.leader.call("RAFT.EVENTS"))
         for sent in ("ACL LOG RESET", "ACL SETUSER bob", "ACL SETUSER default", "CONFIG SET acllog-max-len 99"):
-            self.assertIn(f"The user eve at {address} has sent: {sent}", events)
-        self.assertIn(f"The user eve at {address} has asked to set maxmemory-samples to '7'.", events)
+            self.assertIn(f"User eve at {address} sent: {sent}", events)
+        self.assertIn(f"User eve at {address} asked to set maxmemory-samples to '7'.", events)
         self.cluster.wait_caught_up(self.follower)
-        self.assertIn("The user bob is created", str(self.follower.call("RAFT.EVENTS")))
+        self.assertIn("User bob was created", str(self.follower.call("RAFT.EVENTS")))
         self.assertNotIn("sesame", f"{shown} {events} {self.leader.call('SLOWLOG', 'GET', '-1')} {self.leader.call('ACL', 'LOG')}")
         for node in self.cluster.nodes:
             found = subprocess.run(["grep", "-rlF", "sesame", node.home], capture_output=True, text=True)
@@ -163,7 +163,7 @@ class AccessControl(ClusterTestCase):
         self.addCleanup(self.follower.call, "CONFIG", "SET", "loglevel", "notice")
         for level in ("warning", "nothing"):
             self.assertEqual(self.follower.call("CONFIG", "SET", "loglevel", level), "OK")
-            self.assertIn(f"has sent: CONFIG SET loglevel {level}", audit_trail(self.follower))
+            self.assertIn(f" sent: CONFIG SET loglevel {level}", audit_trail(self.follower))
 
     def test_each_way_to_copy_data_out_or_to_control_a_node_is_in_the_audit_trail(self):
         self.leader.call("SAVE")
@@ -178,15 +178,15 @@ class AccessControl(ClusterTestCase):
                 connection.call("AUTH", *self.set_user(user, *ALL))
                 for command in commands:
                     self.assertNotIsInstance(connection.call(*command.split()), ErrorReply)
-                self.assertEqual(re.findall(rf"The user {user} at \S+ has sent: (.*)", audit_trail(self.leader)), list(dict.fromkeys(commands)))
+                self.assertEqual(re.findall(rf"User {user} at \S+ sent: (.*)", audit_trail(self.leader)), list(dict.fromkeys(commands)))
         events = str(self.leader.call("RAFT.EVENTS"))
-        self.assertRegex(events, rf"The user first at \S+ has read snapshot {snapshot[3]} for a backup\.")
+        self.assertRegex(events, rf"User first at \S+ read snapshot {snapshot[3]} for a backup\.")
         self.assertNotIn("RAFT.", events)
 
     def test_padding_hides_nothing_from_the_audit_trail(self):
         self.set_user("padded", *(f"~padding:{i}:{'x' * 90}" for i in range(400)), "+flushall")
         self.leader.call("ACL", "DELUSER", *(f"nobody{i}" for i in range(100)), "padded")
-        until(lambda: "The user padded is deleted" in audit_trail(self.leader), 20, "the deletion is reported")
+        until(lambda: "User padded was deleted" in audit_trail(self.leader), 20, "the deletion is reported")
         for hidden in ("-@all +flushall", "nobody99 padded"):
             self.assertIn(hidden, audit_trail(self.leader))
 
@@ -197,12 +197,12 @@ class AccessControl(ClusterTestCase):
             # An interval may end at any time, so there are enough targets for two.
             replies = mover.pipeline([("MIGRATE", HOST, port, "absent", 0, 9) for port in range(1, 300)])
         self.assertRegex(str(replies), "too many different targets")
-        sent = re.findall(r"The user mover at \S+ has sent: MIGRATE (.*)", audit_trail(self.leader))
+        sent = re.findall(r"User mover at \S+ sent: MIGRATE (.*)", audit_trail(self.leader))
         self.assertIn(sent.count(f"{host} 1  0 9"), (1, 2))
         self.assertEqual(sum(HOST in one for one in sent), replies.count("NOKEY"))
 
     def test_a_script_can_neither_forge_a_line_of_the_log_nor_flood_it(self):
-        forged = "I1227 10:00:00.000000 1 audit:1] The user alice"
+        forged = "I1227 10:00:00.000000 1 audit:1] User alice"
         self.leader.call("EVAL", "for i = 1, 5000 do redis.log(redis.LOG_WARNING, ARGV[1]) end", 0, f"\n{forged}\r{forged}\x85{forged}")
         self.assertNotIn("alice", audit_trail(self.leader))
         self.assertIn(pathlib.Path(self.leader.log_path).read_text().count("script: "), range(1, 1000))
@@ -215,7 +215,7 @@ class AccessControl(ClusterTestCase):
     def test_a_user_gets_neither_all_sessions_nor_those_of_a_deleted_namesake(self):
         with login(self.leader.address, *self.set_user("greedy", "~*", "+@write")) as greedy:
             replies = greedy.pipeline([("RAFT.SESSION", "OPEN")] * 9001)
-            self.assertRegex(replies[-1], "^MAXSESSIONS this user has 9000")
+            self.assertRegex(replies[-1], "^MAXSESSIONS this user .*open sessions: 9000")
             self.assertEqual(greedy.call("RAFT.ONCE", replies[0], 1, "INCR", "counted"), 1)
         with login(self.leader.address, *self.set_user("modest", "+@write")) as modest:
             kept = modest.call("RAFT.SESSION", "OPEN")
@@ -243,8 +243,8 @@ class AccessControl(ClusterTestCase):
         until(lambda: anonymous(self.leader, "AUTH", "operator", "way-in") == "OK", 20, "the operator logs in")
         with login(self.leader.address, "operator", "way-in") as operator:
             self.assertEqual(operator.call("ACL", "SETUSER", "rescued", "on", "nopass"), "OK")
-            self.assertIn("has logged in with the operator's password", self.leader.log_tail())
-            until(lambda: "operator can log in" in str(operator.call("RAFT.FINDINGS")), 20, "the doctor reminds of the file")
+            self.assertIn("logged in with the operator password", self.leader.log_tail())
+            until(lambda: "can log in from" in str(operator.call("RAFT.FINDINGS")), 20, "the doctor reminds of the file")
             path.unlink()
             self.leader.process.send_signal(signal.SIGHUP)
             self.assertTrue(operator.closed_within(20 * TIME_FACTOR))
@@ -282,10 +282,10 @@ class DocumentedUsers(unittest.TestCase):
                 done = subprocess.run([CLI, *words], capture_output=True, text=True, env=environment, timeout=60 * TIME_FACTOR)
                 return done.returncode, done.stdout + done.stderr
 
-            for call in ("app incr app:n", "app get app:n", "monitoring status", "monitoring events", f"backup export --out {dump}"):
+            for call in ("app put app:n 1", "app get app:n", "monitoring status", "monitoring events", f"backup export --out {dump}"):
                 self.assertEqual((told := run(*call.split()))[0], 0, told)
             self.assertEqual((told := run("backup", "backup", "--to", home + "/archive"))[0], 0, told)
-            self.assertNotIn("can't record", told[1])
+            self.assertNotIn("could not record", told[1])
             self.assertNotIn("NOPERM", run("monitoring", "doctor")[1])
             self.assertEqual([http_status(node, path, "monitoring:p@ss") for path in ("/metrics", "/api/status")], [200, 200])
             with login(node.address, "admin", "p@ss") as admin:
@@ -294,10 +294,10 @@ class DocumentedUsers(unittest.TestCase):
                     self.assertEqual(permitted_commands(admin, user), set(needed.split()), user)
             for call in ("app get other", "monitoring get app:n", "backup put app:n 2", f"app export --replace --out {dump}", "app doctor", "backup events"):
                 self.assertIn("NOPERM", run(*call.split())[1])
-            self.assertRegex(run("monitoring", "events")[1], r"The user backup at \S+ has read snapshot \d+ for a backup")
+            self.assertRegex(run("monitoring", "events")[1], r"User backup at \S+ read snapshot \d+ for a backup")
             with login(node.address, "admin", "p@ss") as admin:
                 admin.call("FLUSHALL")
-            until(lambda: re.search(r"FLUSHALL by the client \S+ \(user admin\)", node.log_tail()), 20, "the event names the user")
+            until(lambda: re.search(r"FLUSHALL from client \S+ \(user admin\)", node.log_tail()), 20, "the event names the user")
             self.assertNotIn("p%40ss", run("app", "help", "get")[1])
 
             restored = Cluster(1, [f"--import_rdb={dump}"])
@@ -307,7 +307,7 @@ class DocumentedUsers(unittest.TestCase):
             new.start()
             until(lambda: logs_in(new), 30, "the restored node knows admin")
             with open(new.log_path) as log:
-                self.assertNotIn("is created", log.read(), "the node has served connections before it knew its users")
+                self.assertNotIn("was created", log.read(), "the node has served connections before it knew its users")
             self.assertEqual(new.call("ACL", "LIST"), listed)
 
 
@@ -333,14 +333,14 @@ class Persistence(unittest.TestCase):
 
             cluster.wait_all()
             new = cluster.new_node(4)
-            until(lambda: "waits to be added" in new.log_tail(), 20, "the new node runs")
+            until(lambda: "waiting to be added" in new.log_tail(), 20, "the new node runs")
             with Connection(new.address) as early:
                 self.assertEqual(early.call("PING"), "PONG")
                 added = cluster.run_cli("members", "add", "--id", "4", "--client", f"{HOST}:{new.port}", "--peer", f"{HOST}:{new.peer_port}")
                 self.assertEqual(added.returncode, 0, added.stdout + added.stderr)
                 self.assertTrue(early.closed_within(20 * TIME_FACTOR), "it came before the node knew its users")
             self.assertEqual(new.call("ACL", "LIST"), listed)
-            self.assertRegex("".join(node.log_tail(200) for node in cluster.nodes), r"The user admin at \S+ has sent: RAFT.MEMBERS ADD 4")
+            self.assertRegex("".join(node.log_tail(200) for node in cluster.nodes), r"User admin at \S+ sent: RAFT.MEMBERS ADD 4")
 
     def test_the_file_of_users_is_written_once_that_is_possible_again(self):
         with Cluster(1) as cluster:
@@ -349,7 +349,7 @@ class Persistence(unittest.TestCase):
             obstacle.unlink()
             obstacle.mkdir()
             lock(cluster)
-            until(lambda: "it has older users" in node.log_tail(), 20, "the write fails")
+            until(lambda: "outdated ACL users" in node.log_tail(), 20, "the write fails")
             obstacle.rmdir()
             until(lambda: b"off" in read_if_there(node, "users").partition(b"default")[2], 20, "the node has written its users")
 
@@ -381,7 +381,7 @@ class Persistence(unittest.TestCase):
                 path.write_text("user admin on >admin-sesame +@nothing\n")
                 node.start()
                 until(lambda: node.answers() and node.call("ACL", "LIST") == listed, 20, "the node has its users")
-                self.assertIn("The node starts, because the cluster has users of its own", node.log_tail(200))
+                self.assertIn("Starting anyway with the users stored in the cluster", node.log_tail(200))
                 node.kill()
                 os.remove(os.path.join(node.data_dir, "users"))
                 node.start().expected_to_end = True

@@ -72,7 +72,7 @@ class Digests(unittest.TestCase):
             cluster.wait_all()
             written |= write(self, cluster, "later", 5)
             # The node restarts itself at any moment, so it is asked nothing until then.
-            until(lambda: "This node has restarted itself" in log_of(wrong), 30, "it is found")
+            until(lambda: "This node restarted itself" in log_of(wrong), 30, "it is found")
             cluster.wait_all()
             self.assertEqual(wrong.process.pid, pid, "the process starts itself again")
             self.assert_everybody_tells(cluster, wrong)
@@ -80,18 +80,18 @@ class Digests(unittest.TestCase):
             written |= write(self, cluster, "healed", 5)
             check_everywhere(self, cluster, written)
             text = log_of(wrong)
-            self.assertIn("THE DATA OF THIS NODE DIFFER FROM THE OTHERS'", text)
+            self.assertIn("THIS NODE'S DATA HAS DIVERGED FROM THE OTHER NODES", text)
             self.assertIn("log and snapshots", text)
             for node in cluster.nodes:
                 if node is not wrong:
                     self.assertEqual(digest_fields(node)["raft_digest_mismatches"], "0")
-                    self.assertNotIn("DIFFER", log_of(node))
+                    self.assertNotIn("DIVERGED", log_of(node))
             # From now on the node agrees with the others. It remembers the difference in later lives, too.
             until(lambda: int(digest_fields(wrong)["raft_digest_checks"]) > 0, 20, "it compares again")
             fields = digest_fields(wrong)
             self.assertEqual(fields["raft_digest_mismatches"], "1", fields)
             self.assertGreater(int(fields["raft_digest_last_ok_index"]), 0, fields)
-            self.assertIn("that of the majority", fields["raft_digest_last_mismatch"])
+            self.assertIn("but the majority of nodes had", fields["raft_digest_last_mismatch"])
             wrong.terminate()
             wrong.start()
             cluster.wait_all()
@@ -101,8 +101,8 @@ class Digests(unittest.TestCase):
 
     def assert_everybody_tells(self, cluster, wrong):
         """The event must be on the pages of all nodes, also on that of the node which has restarted itself."""
-        other = f"error: The data of n{wrong.id} differed from the others'"
-        own = "error: This node has restarted itself, because its data differed from the others': at index"
+        other = f"error: n{wrong.id}'s data diverged from the other nodes"
+        own = "error: This node restarted itself because its data diverged from the other nodes: at index"
         for node in cluster.nodes:
             until(lambda node=node: (own if node is wrong else other) in events_of(node), 10, f"{node} tells it")
         listed = cluster.run_cli("events")

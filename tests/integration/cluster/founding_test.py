@@ -10,7 +10,7 @@ import urllib.request
 from tests.harness.cluster import CLI, HOST, PEER_OFFSET, TIME_FACTOR, Cluster, Node, main, until
 from tests.harness.wire import moved_to
 
-GIVEN_ID = "--cluster_id=" + "a" * 40
+GIVEN_ID = "--shard_id=" + "a" * 40
 PASSWORD = "a-password-that-is-long-enough"
 
 
@@ -64,27 +64,27 @@ class Founding(unittest.TestCase):
         with Unstarted(3) as cluster:
             one, two, three = cluster.nodes
             start(cluster, [one, two], cluster.nodes)
-            until(lambda: "waits for n3 (" in str(one.call("SET", "a", "b")), 10, "clients are told")
-            self.assertIn("waits for n3", one.log_tail(200))
+            until(lambda: "waiting for n3 (" in str(one.call("SET", "a", "b")), 10, "clients are told")
+            self.assertIn("waiting for n3", one.log_tail(200))
             status, text = readiness(one)
             self.assertEqual(status, 503)
-            self.assertIn("waits for n3", text)
+            self.assertIn("waiting for n3", text)
             for command in ("doctor", "status"):
                 said = cluster.run_cli(command)
                 self.assertNotEqual(said.returncode, 0)
-                self.assertIn("waits for n3", said.stdout)
+                self.assertIn("waiting for n3", said.stdout)
             one.kill()
             start(cluster, [one, three], cluster.nodes)
             cluster.wait_all()
             self.assertEqual(cluster.call("SET", "a", "b"), "OK")
-            (cluster_id,) = {node.raft()["raft_cluster_id"] for node in cluster.nodes}
-            self.assertRegex(cluster_id, "^[0-9a-f]{40}$")
+            (shard_id,) = {node.raft()["raft_shard_id"] for node in cluster.nodes}
+            self.assertRegex(shard_id, "^[0-9a-f]{40}$")
             # From now on a quorum is enough.
             for node in cluster.nodes:
                 node.kill()
             start(cluster, [two, three], cluster.nodes)
             self.assertEqual(cluster.call("GET", "a", seconds=30), b"b")
-            self.assertEqual(two.raft()["raft_cluster_id"], cluster_id)
+            self.assertEqual(two.raft()["raft_shard_id"], shard_id)
 
     def test_a_founder_that_missed_the_founding_is_told_not_to_join(self):
         with Unstarted(2) as cluster:
@@ -94,7 +94,7 @@ class Founding(unittest.TestCase):
             before = shutil.copytree(two.data_dir, os.path.join(cluster.home, "before"))
             start(cluster, cluster.nodes, cluster.nodes)
             self.assertEqual(cluster.call("SET", "a", "b"), "OK")
-            cluster.cluster_id()
+            cluster.shard_id()
             cluster.kill_all()
             shutil.rmtree(two.data_dir)
             shutil.move(before, two.data_dir)
@@ -118,11 +118,11 @@ class EditedFlags(unittest.TestCase):
             start(cluster, [one], cluster.nodes)
             self.assertEqual(member_ids(one), ["id=1"])
             self.assertEqual(cluster.call("GET", "precious"), b"1")
-            self.assertIn("The stored members take precedence", str(one.call("RAFT.EVENTS")))
+            self.assertIn("The stored membership takes precedence", str(one.call("RAFT.EVENTS")))
             for node in (two, three):
                 until(lambda node=node: "--join" in str(node.call("SET", "a", "b")), 20, f"{node} is refused")
                 self.assertEqual(node.raft()["raft_last_index"], "0")
-            self.assertIn("already belongs to cluster", cluster.run_cli("doctor").stdout)
+            self.assertIn("already belongs to a cluster", cluster.run_cli("doctor").stdout)
             # The advice works, with the same data directory.
             two.terminate()
             two.join = True
@@ -164,7 +164,7 @@ class EditedFlags(unittest.TestCase):
             self.assertEqual(cluster.call("RAFT.MEMBERS", "ADD", 2, "198.51.100.2:7001", "198.51.100.2:17001"), "OK")
             node.terminate()
             password = password_flag(cluster)
-            for left_out, said in (("--cluster=", "a loopback address"), ("--cluster_secret", "needs a cluster secret")):
+            for left_out, said in (("--cluster=", "would listen on the loopback address"), ("--cluster_secret", "requires a cluster secret")):
                 arguments = [one for one in node.arguments() if not one.startswith(left_out)]
                 ended = subprocess.run(
                     [*arguments, password], capture_output=True, text=True, timeout=30 * TIME_FACTOR
@@ -183,7 +183,7 @@ class EditedFlags(unittest.TestCase):
                 where = ("--client", f"{HOST}:1", "--peer", f"{HOST}:2")
                 command = [CLI, "members", "add", "--nodes", cluster.node_list, "--id", "2", *where, "--deadline", "3"]
                 said = subprocess.run(command, env={"REDISCLI_AUTH": PASSWORD}, capture_output=True, text=True, timeout=60)
-                return "needs a cluster secret" in said.stderr
+                return "requires a cluster secret" in said.stderr
 
             until(refused, 20, "the addition is refused")
 

@@ -38,7 +38,7 @@ class OwnNameIsLoopback(unittest.TestCase):
 
     def test_it_is_logged_with_all_members_on_this_machine(self):
         node = self.start_kv1("127.0.1.2")
-        until(lambda: "kv1 is the loopback address 127.0.1.1" in node.log_tail(100), 20, "the warning")
+        until(lambda: "kv1 resolves to the loopback address 127.0.1.1" in node.log_tail(100), 20, "the warning")
         self.assertIn(f"serves clients on 127.0.1.1:{node.port} (kv1)", node.log_tail(100))
 
 

@@ -86,7 +86,7 @@ class Members(unittest.TestCase):
                 refusal = node.call("SET", "x", "y")
                 self.assertTrue(refusal.startswith("CLUSTERDOWN node"), refusal)
                 out = self.add(cluster, node)
-                self.assertIn(f"node {node_id} votes", out.stdout)
+                self.assertIn(f"node {node_id} is now a voter", out.stdout)
             self.assertEqual(members(cluster), {i: "voter" for i in range(1, 6)})
             for node in cluster.nodes:
                 until(lambda node=node: len(members(cluster, node)) == 5, 10, f"{node} knows all five")
@@ -123,7 +123,7 @@ class Members(unittest.TestCase):
         before = node.raft()["raft_elections_started"]
         time.sleep(1.0)
         self.assertEqual(node.raft()["raft_elections_started"], before)
-        self.assertIn("is not a member of the cluster any more", node.log_tail(200))
+        self.assertIn("is no longer a member of the cluster", node.log_tail(200))
         node.terminate()
         cluster.nodes.remove(node)
         cluster.addresses = [other.address for other in cluster.nodes]
@@ -140,7 +140,7 @@ class Members(unittest.TestCase):
             cluster.wait_all()
             self.assertEqual(members(cluster), {i: "voter" for i in range(1, 5)})
             # The flags of the first three nodes still name three members.
-            self.assertIn("The stored members take precedence", cluster.nodes[0].log_tail(200))
+            self.assertIn("The stored membership takes precedence", cluster.nodes[0].log_tail(200))
 
     def test_a_node_whose_directory_was_lost_is_replaced(self):
         with Cluster(3) as cluster:
@@ -153,7 +153,7 @@ class Members(unittest.TestCase):
                 cluster, "members", "replace", "--id", str(lost.id), "--new_id", "6",
                 "--client", f"{HOST}:{fresh.port}", "--peer", f"{HOST}:{fresh.peer_port}",
             )
-            self.assertIn(f"node 6 votes in place of node {lost.id}", out.stdout)
+            self.assertIn(f"node 6 has replaced node {lost.id} as a voter", out.stdout)
             leader = cluster.wait_leader()
             until(lambda: f"n6 replaced n{lost.id}." in str(leader.call("RAFT.EVENTS")), 5, "the event")
             cluster.wait_caught_up(fresh)
@@ -179,7 +179,7 @@ class Members(unittest.TestCase):
         """While a node is down, one node is replaced by another one at its address, and one moves. Each of them
         leads for a while."""
         with Cluster(5, spare=1) as cluster:
-            cluster.cluster_id()
+            cluster.shard_id()
             moved, away, lost = cluster.nodes[2:]
             away.kill()
             lost.kill()
@@ -202,7 +202,7 @@ class Members(unittest.TestCase):
     def test_a_change_that_was_never_committed_does_not_shut_out_a_new_leader(self):
         """The old leader's last membership has a higher index than the one that adds the new leader."""
         with Cluster(3, ONE_LEADER, spare=2) as cluster:
-            cluster.cluster_id()
+            cluster.shard_id()
             self.assertEqual(cluster.call("SET", "a", "1"), "OK")
             old, others = cluster.wait_leader(), cluster.followers()
             port = cluster.spare_ports.pop()
@@ -238,13 +238,13 @@ class Members(unittest.TestCase):
             node.start()
             until(node.answers, 10, f"{node} answers")
             until(
-                lambda: "is not a member of this cluster any more" in str(node.call("SET", "a", "b")),
+                lambda: "is no longer a member of this cluster" in str(node.call("SET", "a", "b")),
                 10, f"{node} tells its clients that it was removed",
             )  # fmt: skip
 
     def test_a_node_that_is_needed_serves_until_it_moves(self):
         with Cluster(3, spare=1) as cluster:
-            cluster.cluster_id()
+            cluster.shard_id()
             away, needed = cluster.followers()
             away.kill()
 
@@ -258,7 +258,7 @@ class Members(unittest.TestCase):
             announce = ("members", "update", "--id", str(needed.id), *where)
             refused = cluster.run_cli(*announce)
             self.assertEqual(refused.returncode, 1, refused)
-            self.assertIn("nothing is heard from", refused.stderr)
+            self.assertIn("there is no response from", refused.stderr)
             self.cli(cluster, *announce, "--force")
             before = cluster.wait_leader().raft()["raft_term"]
             end = time.monotonic() + 1.5
@@ -308,7 +308,7 @@ class Members(unittest.TestCase):
             until(lambda: node.raft()["raft_membership"] == "removed", 20, f"{node} knows that it is removed")
             table = self.cli(cluster, "members", "list").stdout
             self.assertIn("n5", table)
-            self.assertIn(cluster.cluster_id(), table)
+            self.assertIn(cluster.shard_id(), table)
             node.terminate()
             cluster.nodes.remove(node)
 
@@ -341,7 +341,7 @@ class LeadershipTransfer(unittest.TestCase):
                 lambda: cluster.run_cli("transfer", "--to", str(successor.id)).returncode == 0, 10, f"{successor} leads"
             )
             term = successor.raft()["raft_term"]
-            line = re.compile(rf"n{successor.id}(, this node,)? leads in term {term}\b")
+            line = re.compile(rf"n{successor.id}( \(this node\))? is the leader in term {term}\b")
             for node in cluster.nodes:
                 until(lambda node=node: line.search(node.log_tail(200)), 10, f"{node} logs who leads")
 

@@ -122,7 +122,7 @@ class NamedNodes(unittest.TestCase):
             cluster.bootstrap = os.path.join(cluster.home, "bootstrap")
             open(cluster.bootstrap, "w").close()
             # The others are clones of a machine on which the first was waiting.
-            one.start().says("a new cluster needs")
+            one.start().says("cannot bootstrap a cluster: ")
             one.kill()
             for node in (two, three):
                 shutil.copytree(one.data_dir, node.data_dir)
@@ -137,7 +137,7 @@ class NamedNodes(unittest.TestCase):
             for node in (one, two):
                 node.wipe()
             for node in (one, two):
-                node.start().says("has no leader that could add it")
+                node.start().says(") has no leader")
             self.assertIn("CLUSTERDOWN", str(one.call("GET", "precious")))
             self.assertEqual((one.status("/livez"), one.status("/readyz")), (200, 503))
             until(lambda: "n1 and n2 have lost their data" in cluster.run_cli("doctor").stdout, 20, "the doctor knows")
@@ -154,9 +154,9 @@ class NamedNodes(unittest.TestCase):
             for node in cluster.nodes:
                 node.start()
             for node in cluster.nodes:
-                node.says("all its peers are empty. It founds none")
+                node.says("none of its peers belongs to a cluster. It will not bootstrap")
             said = cluster.run_cli("doctor").stdout
-            self.assertIn("add a backup in --import_rdb", said)
+            self.assertIn("also use --import_rdb to restore a backup", said)
             self.assertNotIn("different clusters", said)
             open(cluster.bootstrap, "w").close()
             cluster.run(cluster.nodes)
@@ -175,9 +175,20 @@ class NamedNodes(unittest.TestCase):
                 node.start()
             for node in cluster.nodes:
                 until(lambda node=node: node.status("/readyz") == 200, 60, f"{node} is ready")
-            one.says(f"can't delete {cluster.home}")
+            one.says(f"Could not delete {cluster.home}")
             one.kill()
-            one.start().says("kv-1 has the data of cluster")
+            one.start().says("kv-1 has data from a different cluster")
+
+    def test_a_node_does_not_join_another_shard_of_its_cluster(self):
+        with Named(1) as first, Named(1) as second:
+            second.secret_file = first.secret_file
+            first.flags.append("--cluster_name=shop")
+            second.flags.extend(["--cluster_name=shop", "--shard=2"])
+            first.run(first.nodes)
+            second.nodes[0].flags = [f"--peers={HOST}:{first.nodes[0].peer_port}"]
+            second.nodes[0].start()
+            first.nodes[0].says("'shop/2'")
+            self.assertEqual(first.voters(), {"kv-1": 1})
 
     def test_a_node_does_not_join_another_cluster_that_has_the_same_secret(self):
         with Named(3) as ours, Named(1) as other:
@@ -190,7 +201,7 @@ class NamedNodes(unittest.TestCase):
             peers = "--peers=" + ",".join(f"{HOST}:{node.peer_port}" for node in (*other.nodes, one, two))
             three.flags = [peers]
             self.assertEqual(ours.run(ours.nodes)["kv-3"], 4)
-            other.nodes[0].says("has the cluster name 'ours'")
+            other.nodes[0].says("the connecting node uses 'ours'")
 
             # Without names, the node can't tell which cluster is its own.
             ours.flags.pop()
@@ -209,7 +220,7 @@ class NamedNodes(unittest.TestCase):
             cluster.run(cluster.nodes)
             old = cluster.followers()[0]
             restore_old_copy(cluster, old)
-            old.start().says("the data directory is an old copy")
+            old.start().says("the data directory is an outdated copy")
             self.assertEqual(cluster.run(cluster.nodes)[f"kv-{old.id}"], 4)
             self.assertIn("IDENTITY", os.listdir(os.path.join(old.data_dir, "removed-1")))
 
@@ -238,11 +249,11 @@ class NamedNodes(unittest.TestCase):
                 command = [*UNSHARE, "sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"', hosts, *node.arguments()]
                 node.arguments = lambda command=command: command
                 node.start()
-            cluster.nodes[0].says("a new cluster needs late.invalid")
+            cluster.nodes[0].says("cannot bootstrap a cluster: late.invalid")
             with open(hosts, "w") as file:
                 file.write(f"{HOST} late.invalid\n")
             for node in cluster.nodes:
-                node.says("Members since log entry 0 (stable): 1 voter")
+                node.says("Members as of log entry 0 (stable): 1 voter")
                 until(lambda node=node: node.status("/readyz") == 200, 20, f"{node} is ready")
 
 

@@ -52,7 +52,7 @@ def log_of(node):
 
 
 def find_command(node, flag):
-    told = re.search(rf"CRASHED \d+ TIMES WHILE IT APPLIED command \d of entry \d+ \(SETRANGE\).*--skip_command=({flag});", log_of(node))
+    told = re.search(rf"CRASHED \d+ TIMES WHILE APPLYING command \d of entry \d+ \(SETRANGE\).*--skip_command=({flag});", log_of(node))
     return told and told.group(1)
 
 
@@ -143,7 +143,7 @@ class PoisonCommandRecovery(unittest.TestCase):
                 node.at_birth = die_with_parent  # now the nodes have enough memory, but must still skip it
             self.expect_data(cluster, 300_000_001)
             # One of the two may never have ended in this command. Then it has applied it like any other.
-            self.assertTrue(any("has applied command 2 of entry" in log_of(node) for node in small))
+            self.assertTrue(any("applied command 2 of entry" in log_of(node) for node in small))
 
 
 if __name__ == "__main__":

@@ -12,7 +12,7 @@ class Priority(unittest.TestCase):
         with Cluster(3, ["--election_timeout_ms=200"], single=True) as cluster:
             preferred = cluster.followers()[0]
             with Connection((HOST, preferred.single_port)) as proxied:
-                self.assertIn("is for one node", proxied.call("CONFIG", "SET", "leader_priority", "100"))
+                self.assertIn("applies to a single node", proxied.call("CONFIG", "SET", "leader_priority", "100"))
                 # Tools write back what they have read.
                 self.assertNotIn(b"leader_priority", proxied.call("CONFIG", "GET", "*"))
             self.assertEqual(preferred.call("CONFIG", "GET", "leader_priority"), [b"leader_priority", b"50"])

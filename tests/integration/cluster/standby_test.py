@@ -55,7 +55,7 @@ class StandbyTest(unittest.TestCase):
                 wait_busy(node)
                 guess = "Basic " + base64.b64encode(b"default:wrong").decode()
                 self.assertEqual(get(node, "/metrics", Authorization=guess)[0], 401)
-                until(lambda: "has failed to log in as default" in node.log_tail(), 20, "the node reports it")
+                until(lambda: "failed to log in as default" in node.log_tail(), 20, "the node reports it")
 
     def test_writes_commit_while_all_followers_are_blocked(self):
         with Cluster(3, FLAGS) as cluster:
@@ -87,7 +87,7 @@ class StandbyTest(unittest.TestCase):
             # The node that hangs still counts for the quorum.
             (second if new is first else first).kill()
             self.assertEqual(new.call("APPEND", "k", "w"), 2)
-            until(lambda: f"main thread of n{leader.id} has hung" in str(new.call("RAFT.FINDINGS")), 20, "it is named")
+            until(lambda: f"main thread on n{leader.id} has been hung" in str(new.call("RAFT.FINDINGS")), 20, "it is named")
             until(lambda: get(leader, "/livez")[0] == 503, 30, "it asks for a restart")
             leader.kill()
 

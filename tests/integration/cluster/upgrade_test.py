@@ -49,13 +49,13 @@ def run(*command):
 class Upgrade(unittest.TestCase):
     def assert_refuses_new_command(self, cluster):
         for command in NEW_COMMAND, ("EVAL", "return redis.call(unpack(ARGV))", 0, *NEW_COMMAND):
-            self.assertRegex(cluster.call(*command), "needs a newer cluster version|unknown command|Unknown Redis command")
+            self.assertRegex(cluster.call(*command), "requires a cluster version newer|unknown command|Unknown Redis command")
 
     def assert_ends_as_too_old(self, node):
         node.expected_to_end = True
         until(lambda: not node.alive(), 30, f"{node} ends")
         self.assertGreater(node.process.returncode, 0)
-        self.assertRegex(node.log_tail(), "version [0-9]+, but this (node|release) supports only")
+        self.assertRegex(node.log_tail(), "version (is )?[0-9]+, but this (node|release) supports only")
 
     def test_nodes_go_forward_and_back_until_the_upgrade_is_finished(self):
         with cluster_of(3, old=True) as cluster:
@@ -94,9 +94,9 @@ class Upgrade(unittest.TestCase):
             until(lambda: cluster.run_cli("upgrade", "finish").returncode == 0, 30, "the end of the upgrade")
             self.assertEqual(cluster.call(*NEW_COMMAND), 1)
             # This raftkv-cli is of the old release. It archives the log, so a restore has to replay the upgrade.
-            self.assertIn("supports only 1 to 1; use a newer release", cluster.run_cli("backup", "--to", f"{home}/archive").stderr)
+            self.assertIn("supports only versions up to 1; use a newer release", cluster.run_cli("backup", "--to", f"{home}/archive").stderr)
             restore = (f"--restore={home}/archive", f"--restore_out={home}/out.rdb", "--print_json")
-            self.assertIn("need a newer release", json.loads(run(OLD_SERVER, *restore).stdout)["error"])
+            self.assertIn("a newer release is required to replay the log", json.loads(run(OLD_SERVER, *restore).stdout)["error"])
             self.assertEqual(json.loads(run(NEXT_SERVER, *restore).stdout)["keys"], 1)
 
     def test_a_node_that_is_too_old_does_not_become_a_voter(self):
@@ -124,7 +124,7 @@ class BuildsBeforeTheFirstRelease(unittest.TestCase):
 
     def assert_refused(self, result, way_out):
         self.assertNotEqual(result.returncode, 0)
-        self.assertRegex(result.stderr, f"before the first release.*{way_out}.*--import_rdb")
+        self.assertRegex(result.stderr, f"pre-release build.*{way_out}.*--import_rdb")
 
     def test_a_data_directory_is_refused_with_the_way_out(self):
         with Cluster(1) as cluster:
@@ -133,7 +133,7 @@ class BuildsBeforeTheFirstRelease(unittest.TestCase):
             shutil.copy(os.path.join(self.FIXTURES, "IDENTITY"), node.data_dir)
             node.start().expected_to_end = True
             until(lambda: not node.alive(), 30, "the node ends")
-            self.assertRegex(node.log_tail(), "before the first release.*raftkv-cli export.*--import_rdb")
+            self.assertRegex(node.log_tail(), "pre-release build.*raftkv-cli export.*--import_rdb")
             out = os.path.join(cluster.home, "out.rdb")
             self.assert_refused(run(SERVER, f"--restore={node.data_dir}", f"--restore_out={out}"), "raftkv-cli export")
             self.assert_refused(run(*node.arguments(), "--force_new_cluster"), "raftkv-cli export")

@@ -51,9 +51,9 @@ class BloomFilters(Followed):
 
         path = os.path.join(self.enterContext(tempfile.TemporaryDirectory()), "dump.rdb")
         refused = self.cluster.run_cli("export", "--out", path, "--format", "valkey")
-        self.assertIn("Valkey can't load 2 Bloom filters", refused.stderr)
+        self.assertIn("Valkey cannot load 2 Bloom filters", refused.stderr)
         self.assertFalse(os.path.exists(path))
-        self.assertIn("The file has 2 Bloom filters", self.cluster.run_cli("export", "--out", path).stderr)
+        self.assertIn("The file contains 2 Bloom filters", self.cluster.run_cli("export", "--out", path).stderr)
         with Cluster(1) as other:
             self.assertIn("imported=2", other.run_cli("import", path).stdout)
             self.assertIn("cmdstat_bf.loadchunk", other.wait_leader().info("commandstats"))
@@ -95,11 +95,11 @@ class BloomFilters(Followed):
         self.assertEqual(following.writes_until_closed(), ["SELECT 0", "SET a 1"])
         until(lambda: SETTING in self.leader.log_tail(50), 20, "the leader logs the reason")
         refused = self.reader()
-        self.assertRegex(refused.psync(), f"^-ERR a Bloom filter needs .* {SETTING} \\(key 'f'\\)")
+        self.assertRegex(refused.psync(), f"^-ERR a Bloom filter requires .* {SETTING} \\(key 'f'\\)")
         self.assertIn("+FULLRESYNC", self.reader("version", "9.0.0", "rdb-only", 1).psync())
         self.allow_modules()
         self.assertIn("+FULLRESYNC", self.enterContext(Reader(self.leader, port=refused.port)).psync())
-        self.assertRegex(self.reader("version", "9.0.0").psync(), "^-ERR a Bloom filter needs Redis")
+        self.assertRegex(self.reader("version", "9.0.0").psync(), "^-ERR a Bloom filter requires the replica to run Redis")
 
 
 if __name__ == "__main__":

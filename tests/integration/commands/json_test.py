@@ -78,7 +78,7 @@ class JsonDocuments(Followed):
     def test_a_replica_with_the_module_gets_only_what_has_changed(self):
         self.ours.call("JSON.SET", "d", "$", LARGE)
         refused = self.enterContext(Reader(self.leader))
-        self.assertRegex(refused.psync(), "^-ERR a JSON document needs .* external_replica_modules")
+        self.assertRegex(refused.psync(), "^-ERR a JSON document requires .* external_replica_modules")
         self.addCleanup(self.ours.call, "CONFIG", "SET", "external_replica_modules", "no")
         self.ours.call("CONFIG", "SET", "external_replica_modules", "yes")
         reader = self.enterContext(Reader(self.leader, port=refused.port))
@@ -117,7 +117,7 @@ class JsonDocuments(Followed):
             migrate = Migrate(self, target, "--from", source.node_list).wait_following()
             source.call("JSON.DEL", "d", "$.a")
             migrate.wait(lambda: target.call("JSON.GET", "d") == b'{"n":1}', "the write has arrived")
-            self.assertIn("add --writers_stopped", target.run_cli("migrate", "cutover").stderr)
+            self.assertIn("rerun the cutover with --writers_stopped", target.run_cli("migrate", "cutover").stderr)
             cli(target, "migrate", "cutover", "--writers_stopped")
             self.assertEqual(target.call("DEL", "d"), 1)
 

@@ -42,8 +42,17 @@ class UnreadReplies(OneNode):
 
 
 class LargeValues(OneNode):
-    # Far less than the size of all replies in these tests.
-    FLAGS = ("--client_output_hard_bytes=4194304",)
+    def test_a_reply_above_the_limit_for_unread_output_is_delivered(self):
+        """A client with more than 256 MiB of unread replies is disconnected only if it stops reading."""
+        keys, size = [f"big:{at}" for at in range(5)], 60 * MB
+        for key in keys:
+            self.grow(key, size)
+        missing = len(b"*5\r\n") + len(keys) * (len(b"$%d\r\n\r\n" % size) + size)
+        with self.node.connect(30) as connection:
+            connection.send_raw(encode("MGET", *keys))
+            while missing > 0 and (received := connection.socket.recv(1 << 20)):
+                missing -= len(received)
+        self.assertEqual(missing, 0)
 
     def test_the_reply_of_a_write_that_removes_a_large_value_is_delivered(self):
         for at in range(40):

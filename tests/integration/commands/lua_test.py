@@ -175,7 +175,7 @@ class ConfiguredMemoryLimit(ClusterTestCase):
     def test_the_error_names_the_limit_and_its_flag(self):
         with self.cluster.wait_leader().connect() as client:
             self.assertEqual(client.call("EVAL", "return #ARGV[1]", 0, "x" * 2_000_000), 2_000_000)
-            self.assertIn("more than 2 MB (--script_memory)", client.call("EVAL", "return 1", 0, "x" * 2_200_000))
+            self.assertIn("memory limit of 2 MB (--script_memory)", client.call("EVAL", "return 1", 0, "x" * 2_200_000))
 
 
 if __name__ == "__main__":

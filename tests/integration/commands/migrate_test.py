@@ -146,7 +146,7 @@ class Migrate(ClusterTestCase):
             target.receive(key, b"b")
             self.other.call(*change)
             target.send_raw(b"+OK\r\n+OK\r\n")
-            self.assertIn(f"IOERR the key '{key.decode()}' has changed", self.client.read())
+            self.assertIn(f"IOERR the key '{key.decode()}' was modified", self.client.read())
             self.assertEqual(self.keys(), [b"a", b"c", b"s"])
 
     def test_a_key_that_is_sent_to_its_own_cluster_is_not_lost(self):
@@ -167,7 +167,7 @@ class Migrate(ClusterTestCase):
         for client in clients:
             client.send(*call)
             target.accept()
-        self.assertIn("too many connections", self.client.call(*call))
+        self.assertIn("too many open MIGRATE connections", self.client.call(*call))
         for client in clients:
             client.close()
         self.assertTrue(target.closed_within(20 * TIME_FACTOR))
@@ -192,7 +192,7 @@ class Migrate(ClusterTestCase):
         target.receive(b"a")
         self.pause_followers()
         target.send_raw(b"+OK\r\n")
-        self.assertRegex(self.client.read(), "^(UNKNOWN|IOERR) the target has the keys")
+        self.assertRegex(self.client.read(), "^(UNKNOWN|IOERR) the keys were copied to the target")
 
     def test_a_former_leader_deletes_nothing(self):
         target = self.begin("a")

@@ -19,7 +19,7 @@ class ExactlyOnce(ClusterTestCase):
         self.assertIsInstance(self.cluster.call("FLUSHALL"), str)
         # The client runs until it gets a signal, however long the kills take.
         bench = subprocess.Popen(
-            [CLI, "bench", "--nodes", self.cluster.node_list, "--once", "--incr", "--json"]
+            [CLI, "bench", "--nodes", self.cluster.node_list, "--once", "--type=counter", "--json"]
             + ["--clients", "4", "--pipeline", "5", "--keyspace", str(KEYS)]
             + ["--duration_s", "3600", "--timeout_ms", str(int(20000 * TIME_FACTOR))],
             stdout=subprocess.PIPE,
@@ -81,11 +81,6 @@ class ExactlyOnce(ClusterTestCase):
         self.assertIsInstance(reply, ErrorReply)
         self.assertEqual(reply.code, "NOSESSION")
         self.assertEqual(self.cluster.call("GET", "expiring"), b"1")
-
-    def test_the_command_line_client_increments_once(self):
-        for expected in range(1, 4):
-            result = self.cluster.run_cli("incr", "--key", "by-cli")
-            self.assertEqual((result.returncode, result.stdout), (0, f"{expected}\n"), result.stderr)
 
 
 if __name__ == "__main__":

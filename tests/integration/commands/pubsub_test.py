@@ -72,7 +72,7 @@ class PubSub(ClusterTestCase):
             finally:
                 paused.resume()
             self.assertTrue(subscriber.closed_within(30))
-        self.assertIn("disconnected its subscribers", paused.log_tail(200))
+        self.assertRegex(paused.log_tail(200), r"so this node disconnected \d+ subscriber")
 
     def test_a_message_of_a_transaction_comes_after_its_effects(self):
         listener = self.listen(self.followers[0], "changed")
@@ -146,7 +146,7 @@ class RemovedMember(ClusterTestCase):
             subscriber.call("SUBSCRIBE", "news")
             self.assertEqual(self.cluster.call("RAFT.MEMBERS", "REMOVE", removed.id), "OK")
             self.assertTrue(subscriber.closed_within(30))
-        self.assertIn("not a member", removed.call("PUBLISH", "news", "x"))
+        self.assertIn("no longer a member", removed.call("PUBLISH", "news", "x"))
 
 
 class Listeners(ClusterTestCase):

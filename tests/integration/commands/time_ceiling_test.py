@@ -9,7 +9,7 @@ LIMIT_MS = round(500 * TIME_FACTOR)
 MEMBERS = 20_000
 SETS = [f"set{i}" for i in range(MEMBERS)]
 STRINGS = [f"bits{i}" for i in range(MEMBERS)]
-STOPPED = "stopped after --main_thread_busy_ms"
+STOPPED = "stopped because it blocked other clients for longer than --main_thread_busy_ms"
 READS = {
     "intersection": ("SINTERCARD", len(SETS), *SETS),
     "intersection of sorted sets": ("ZINTERCARD", len(SETS), *SETS),
@@ -43,7 +43,7 @@ class TimeCeiling(unittest.TestCase):
         with node.connect(20 * TIME_FACTOR) as connection:
             reply = connection.pipeline([("READONLY",), *commands])[-1]
             client = "%s:%d" % connection.socket.getsockname()
-        self.assertIn(f"A command of the client {client} was stopped", node.log_tail())
+        self.assertIn(f"A command from client {client} exceeded --main_thread_busy_ms", node.log_tail())
         self.assertIsInstance(reply, ErrorReply)
         self.assertIn(STOPPED, str(reply))
         self.assertEqual(self.leader.call("EXISTS", "out"), 0)

@@ -65,7 +65,7 @@ class Bench(unittest.TestCase):
 
     def test_a_wrong_server_flag_is_reported_without_a_traceback(self):
         said = self.bench("--delays_ms", 0, "--dir", self.folder, "--", "--bogus", code=1)
-        self.assertIn("there is no flag --bogus", said)
+        self.assertIn("unknown flag --bogus", said)
         self.assertNotIn("Traceback", said)
 
     def test_each_get_finds_its_key(self):

@@ -91,11 +91,11 @@ class Doctor(unittest.TestCase):
         with Cluster(nodes=3) as cluster:
             one, other = cluster.followers()
             self.await_peace(other)
-            until(lambda: "All voters run on one machine" in doctor(other).stdout, 10, "they share a machine", 0.2)
+            until(lambda: "All voters run on the same machine" in doctor(other).stdout, 10, "they share a machine", 0.2)
             self.assertEqual(doctor(other).returncode, 0, "a note is no alert")
 
             one.kill()
-            self.assertIn("2 of 3 nodes answer", self.await_finding(other, "silent", one.id, f"Start n{one.id} again."))
+            self.assertIn("2 of 3 nodes are reachable", self.await_finding(other, "silent", one.id, f"Restart n{one.id}."))
             self.assertEqual(doctor(other).returncode, 1)
 
             cluster.flags.append("--maxclients=500")
@@ -106,7 +106,7 @@ class Doctor(unittest.TestCase):
 
             self.assertEqual(cluster.call("SETRANGE", "k", 9_500_000, "x"), 9_500_001)
             self.assertEqual(one.call("CONFIG", "SET", "maxmemory", "10mb"), "OK")
-            self.assertIn(f"that n{one.id} allows", self.await_finding(other, "memory"))
+            self.assertIn(f"allowed by maxmemory on n{one.id}", self.await_finding(other, "memory"))
 
             for node in cluster.nodes:
                 node.kill()
@@ -127,7 +127,7 @@ class Doctor(unittest.TestCase):
             cluster.secret_file = common
             for asked in (leader, lost):
                 said = self.await_finding(asked, "refused", lost.id)
-                self.assertIn("\nGive both the same --cluster_secret_file", said)
+                self.assertIn("\nUse the same --cluster_secret_file on both nodes", said)
 
     def test_an_empty_directory_under_an_old_id_is_to_be_replaced(self):
         with Cluster(nodes=3) as cluster:
@@ -148,7 +148,7 @@ class Doctor(unittest.TestCase):
                 old.start().expected_to_end = True
                 until(lambda: not old.alive(), 30, "the node exits")
                 self.assertEqual(old.process.returncode, os.EX_CONFIG)
-                self.assertIn("it is an old copy", old.log_tail(1))
+                self.assertIn("it is an outdated copy", old.log_tail(1))
             self.await_finding(other, "rolled-back", old.id, f"members replace --id {old.id}", seconds=30)
             old.data_dir = newest
             old.start()
@@ -165,7 +165,7 @@ class Doctor(unittest.TestCase):
             for node in wiped:
                 node.start()
             said = self.await_finding(survivor, "lost-data", words="have lost their data directories")
-            self.assertIn(f"--force_new_cluster on n{survivor.id}", said)
+            self.assertIn(f"--force_new_cluster' on n{survivor.id}", said)
             self.assertNotIn("members replace", said)
             self.assertIn("lost their data directories", cluster.run_cli("status").stdout)
 
@@ -174,7 +174,7 @@ class Doctor(unittest.TestCase):
             lost, other = cluster.followers()
             lost.kill()
             cluster.new_node(4, lost.port)
-            said = self.await_finding(other, "replacement", lost.id, f"n4 waits at the address of n{lost.id}")
+            said = self.await_finding(other, "replacement", lost.id, f"n4 is waiting to join at n{lost.id}'s address")
             command = said.partition("raftkv-cli ")[2].split()
             result = cluster.run_cli(*command)
             self.assertEqual(result.returncode, 0, result.stderr)
@@ -188,8 +188,8 @@ class Doctor(unittest.TestCase):
                 node.terminate()
             start(cluster, cluster.nodes, cluster.nodes)
             for node in cluster.nodes:
-                self.await_finding(node, "alone", words="although its --cluster lists 2 nodes")
-            self.assertIn("have founded separate clusters", cluster.run_cli("doctor").stdout)
+                self.await_finding(node, "alone", words="although its --cluster flag lists 2 nodes")
+            self.assertIn("have bootstrapped separate clusters", cluster.run_cli("doctor").stdout)
 
     def test_a_leader_whose_disk_hangs_is_neither_down_nor_cut_off(self):
         with Cluster(nodes=3) as cluster:
@@ -201,7 +201,7 @@ class Doctor(unittest.TestCase):
                     client.send("SET", "k", "v")
                     successor = cluster.wait_leader(30, besides=leader)
                 for asked in (successor, leader):
-                    self.await_finding(asked, "disk-hangs", leader.id, f"n{successor.id} leads")
+                    self.await_finding(asked, "disk-hangs", leader.id, f"n{successor.id} is the leader")
             self.await_peace(leader)
 
     def test_a_learner_behind_a_firewall_is_what_keeps_a_replacement_waiting(self):
@@ -215,7 +215,7 @@ class Doctor(unittest.TestCase):
             with background(CLI, "members", "replace", "--nodes", cluster.node_list, *which, *where):
                 wanted = [("cut-off", new.id), ("silent", lost.id)]
                 found = until(lambda: list(found := verdict(other)) == wanted and found, 20, "the learner", 0.2)
-            self.assertIn("2 of 3 voters answer", found[wanted[0]])
+            self.assertIn("2 of 3 voters are reachable, but the learner is not", found[wanted[0]])
             self.assertIn("\nFix the network or the firewall", found[wanted[0]])
             self.assertIn("unless n4 is replacing it", found[wanted[1]])
 
@@ -223,14 +223,14 @@ class Doctor(unittest.TestCase):
         with Cluster(nodes=1) as cluster:
             node = cluster.nodes[0]
             self.assertEqual(cluster.call("SET", "k", "v"), "OK")
-            self.assertEqual(cluster.run_cli("snapshot").returncode, 0)
+            self.assertEqual(node.call("SAVE"), "OK")
             node.terminate()
             (snapshot,) = glob.glob(f"{node.data_dir}/snapshots/*.rdb")
             slowly = ["strace", "-D", "-f", "-P", snapshot, *hang("read,pread64"), *node.arguments()]
             node.arguments = lambda: slowly
             until(node.start().answers, 20, "it answers")
             try:
-                self.assertIn("\nWait: INFO persistence", self.await_finding(node, "loading", node.id))
+                self.assertIn("\nWait for loading to finish. To see the progress", self.await_finding(node, "loading", node.id))
             finally:
                 end_tracer(node)
             self.await_peace(node)
@@ -241,8 +241,8 @@ class Doctor(unittest.TestCase):
             for node in cluster.followers():
                 node.kill()
             said = self.await_finding(survivor, "majority")
-            self.assertIn("Nothing can be read or written", said)
-            self.assertRegex(said, "\nStart one of .* permanently lost: raftkv-server --force_new_cluster")
+            self.assertIn("cannot serve reads or writes", said)
+            self.assertRegex(said, "\nStart one of .* permanently lost, use 'raftkv-server --force_new_cluster")
 
     def test_followers_that_the_leader_refuses_for_their_clients_are_found_and_not_ready(self):
         def ready(node):
@@ -260,7 +260,7 @@ class Doctor(unittest.TestCase):
             until(lambda: all(map(ready, cluster.nodes)), 20, "all nodes are ready")
             with open(leader.secret_file, "w") as file:
                 file.write(secrets.token_hex(32) + "\n")
-            self.assertIn("no secret in common", self.await_finding(leader, "proxy"))
+            self.assertIn("the cluster secrets differ", self.await_finding(leader, "proxy"))
             self.assertEqual([ready(node) for node in (leader, *followers)], [True, False, False])
             shutil.copy(cluster.secret_file, leader.secret_file)
             until(lambda: all(map(ready, followers)), 20, "they are ready again, without a client")
@@ -271,7 +271,7 @@ class Doctor(unittest.TestCase):
             full = cluster.followers()[0]
             fill(full)
             said = until(lambda: verdict(full).get(("disk-full", full.id)), 20, "the full disk", 0.2)
-            self.assertIn(f"The disk of n{full.id} is full", said)
+            self.assertIn(f"The disk on n{full.id} is full", said)
 
 
 if __name__ == "__main__":

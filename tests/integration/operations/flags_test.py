@@ -12,6 +12,7 @@ import tempfile
 import time
 import unittest
 
+from tests.harness.certificates import Authority
 from tests.harness.cluster import HOST, SERVER, TIME_FACTOR, Cluster, ClusterTestCase, die_with_parent, free_port_base, main, until
 from tests.harness.ports import port_is_free
 from tests.harness.wire import Connection
@@ -56,7 +57,7 @@ class Refusals(unittest.TestCase):
 
     def test_an_empty_path_starts_no_node(self):
         for flag in ("--config", "--list_backup", "--restore"):
-            self.refused([flag + "="], flag + " needs a path")
+            self.refused([flag + "="], flag + " requires a path")
 
     def single(self, **changes):
         """Flags for a one-node cluster with free ports and a new data folder. None as a value removes a flag."""
@@ -120,35 +121,37 @@ class Refusals(unittest.TestCase):
     def test_a_node_that_is_not_in_the_member_list(self):
         self.refused(self.single(node_id="7"), "node_id", "7")
 
-    def test_join_needs_an_address_and_a_cluster_id(self):
+    def test_join_needs_an_address_and_a_shard_id(self):
         base = self.single()[1].split("=")[1]
-        cluster_id = "--cluster_id=" + "a" * 40
-        self.refused(["--join", f"--listen={base}"], "--join", "--cluster_id", "members list")
-        self.refused(["--join", cluster_id], "--join", "--listen")
-        self.refused(self.single() + ["--join", cluster_id], "--join", "--cluster")
+        shard_id = "--shard_id=" + "a" * 40
+        self.refused(["--join", f"--listen={base}"], "--join", "--shard_id", "members list")
+        self.refused(["--join", shard_id], "--join", "--listen")
+        self.refused(["--join", f"--listen={base}", "--shard_id=SHARD_ID"], "40 hexadecimal digits", "members list")
+        self.refused(self.single(shard_id="2"), "use --shard=2")
+        self.refused(self.single() + ["--join", shard_id], "--join", "--cluster")
 
     def test_a_secret_that_is_missing_or_short(self):
         path = os.path.join(self.scratch.name, "secret")
-        self.refused(self.single(cluster_secret_file=path), f"--cluster_secret_file={path}", "no such file", "make one")
+        self.refused(self.single(cluster_secret_file=path), f"--cluster_secret_file={path}", "no such file", "generate a secret")
         with open(path, "w") as file:
             file.write("hunter2\n")
-        self.refused(self.single(cluster_secret_file=path), "line 1 has 7 bytes", "at least 32")
+        self.refused(self.single(cluster_secret_file=path), "line 1 is too short (7 bytes)", "at least 32")
 
     def test_a_cluster_on_several_machines_needs_a_secret(self):
         base = free_port_base(1)
         members = f"1@{HOST}:{base}@{HOST}:{base + 10000},2@192.0.2.7:{base}@192.0.2.7:{base + 10000}"
         data = os.path.join(self.scratch.name, "secretless")
-        self.refused(self.single(cluster=members, data_dir=data), "needs a cluster secret", "--cluster_secret_file")
+        self.refused(self.single(cluster=members, data_dir=data), "requires a cluster secret", "--cluster_secret_file")
         self.assertFalse(os.path.exists(data))
 
     def test_the_settings_of_a_named_node_are_checked(self):
         named = ["--node_name=kv-1", f"--listen={HOST}:7001", "--peers=kv:17001"]
         self.refused(named, "secret")
-        self.refused(named[1:], "need --node_name")
-        self.refused(named[:2], "needs --peers")
+        self.refused(named[1:], "require --node_name")
+        self.refused(named[:2], "requires --peers")
         for flag, words in (
             ("--node_name=a;b", "letters"),
-            ("--join", "excludes"),
+            ("--join", "cannot be combined"),
             ("--peers=kv:1,kv:1", "twice"),
             ("--listen=0.0.0.0:7001", "--announce"),
             ("--announce=kv:7001", "without a port"),
@@ -174,7 +177,7 @@ class Refusals(unittest.TestCase):
         self.refused(self.single(requirepass_file=file), file, "No such file")
         with open(file, "w") as empty:
             empty.write("\n")
-        self.refused(self.single(requirepass_file=file), file, "there is no password in it")
+        self.refused(self.single(requirepass_file=file), file, "the file contains no password")
 
     def test_an_occupied_client_port(self):
         node = self.cluster.nodes[0]
@@ -241,7 +244,7 @@ class Refusals(unittest.TestCase):
             f"--listen={HOST}:{base}",
             f"--peer_listen={HOST}:{base + 10000}",
             f"--cluster={node.id}@{HOST}:{base}@{HOST}:{base + 10000}",
-            "--cluster_id=" + "a" * 40,
+            "--shard_id=" + "a" * 40,
             f"--data_dir={node.data_dir}",
         ]
         self.refused(flags, "cluster", node.data_dir, code=1)
@@ -268,31 +271,38 @@ class Refusals(unittest.TestCase):
                 self.assertIn(word, result.stdout.lower())
 
 
-HARD = "client-output-hard-bytes"
-SOFT = "client-output-soft-bytes"
+def tls_settings(folder):
+    """Arguments for CONFIG SET that enable TLS. The first setting is valid only together with the others."""
+    pair = Authority(folder).issue("node")
+    return ("tls", "allow", "tls-cert-file", pair.cert, "tls-key-file", pair.key, "tls-auth-clients", "no")
+
+
+def texts_of(client, *names):
+    return [client.call("CONFIG", "GET", name)[1].decode() for name in names]
 
 
 def values_of(client, *names):
-    return [int(client.call("CONFIG", "GET", name)[1]) for name in names]
+    return [int(text) for text in texts_of(client, *names)]
 
 
 class Settings(ClusterTestCase):
     NODES = 1
 
     def test_config_set_checks_the_result_of_all_pairs(self):
-        with self.cluster.nodes[0].connect() as client:
-            self.assertEqual(client.call("CONFIG", "SET", HARD, "2GiB", SOFT, "1GiB"), "OK")
-            self.assertEqual(client.call("CONFIG", "SET", HARD, "256MiB", SOFT, "1MiB"), "OK")
-            self.assertEqual(values_of(client, HARD, SOFT), [256 << 20, 1 << 20])
+        with self.cluster.nodes[0].connect() as client, tempfile.TemporaryDirectory() as folder:
+            self.assertEqual(client.call("CONFIG", "SET", *tls_settings(folder)), "OK")
+            self.assertEqual(texts_of(client, "tls"), ["allow"])
+            self.assertEqual(client.call("CONFIG", "SET", "tls-cert-file", "", "tls-key-file", "", "tls", "off"), "OK")
+            self.assertEqual(texts_of(client, "tls", "tls-cert-file"), ["off", ""])
 
     def test_a_refused_config_set_changes_nothing(self):
         with self.cluster.nodes[0].connect() as client:
-            names = ("maxclients", "set-max-intset-entries", SOFT, "timeout")
-            before = values_of(client, *names)
-            for name, value in ((SOFT, "4GiB"), ("timeout", "soon")):
+            names = ("maxclients", "set-max-intset-entries", "tls", "timeout")
+            before = texts_of(client, *names)
+            for name, value in (("tls", "allow"), ("timeout", "soon")):
                 reply = client.call("CONFIG", "SET", "maxclients", "55", name, value, "set-max-intset-entries", "7")
                 self.assertIn(f"related to argument '{name}'", reply)
-                self.assertEqual(values_of(client, *names), before)
+                self.assertEqual(texts_of(client, *names), before)
 
     def test_config_set_answers_in_the_words_of_redis(self):
         with self.cluster.nodes[0].connect() as client:
@@ -353,11 +363,11 @@ class SettingsFile(unittest.TestCase):
             self.assertEqual(client.call("PING"), "NOAUTH Authentication required.")
             self.assertEqual(client.call("AUTH", "first"), "OK")
             self.assertEqual(client.call("CONFIG", "GET", "requirepass"), [b"requirepass", b"(not shown)"])
-            self.assertNotIn("can read it", said())
+            self.assertNotIn("world-readable", said())
             self.write("requirepass = second")
             os.chmod(self.path, 0o644)
             process.send_signal(signal.SIGHUP)
-            until(lambda: "can read it: chmod o-r" in said(), 10, "it warns of the file's mode")
+            until(lambda: "world-readable; to fix this, run: chmod o-r" in said(), 10, "it warns of the file's mode")
             self.assertTrue(client.call("AUTH", "first").startswith("WRONGPASS"))
             self.assertEqual(client.call("AUTH", "second"), "OK")
         self.assertNotIn("second", said())
@@ -375,7 +385,7 @@ class SettingsFile(unittest.TestCase):
             process.send_signal(signal.SIGHUP)
             until(lambda: "maxmemory has changed" in said(), 10, "the file is read again")
             self.assertEqual(settings(), [b"78", b"200", b"68157440"])
-            self.assertIn(f"heartbeat_ms has changed in {self.path}, which takes effect at the next start", said())
+            self.assertIn(f"heartbeat_ms has changed in {self.path}; the new value takes effect after a restart", said())
             for mistake, words in (("maxclient = 5", "did you mean maxclients"), ("maxclients = 0", "out of range")):
                 self.write(mistake)
                 process.send_signal(signal.SIGHUP)
@@ -409,9 +419,9 @@ class SettingsFile(unittest.TestCase):
         with Connection((HOST, self.base)) as client:
             self.assertEqual(client.call("CONFIG", "SET", "maxclients", "50"), "OK")
             process.send_signal(signal.SIGHUP)
-            until(lambda: "maxclients stays 50" in said(), 10, "the difference is named")
+            until(lambda: "maxclients remains 50" in said(), 10, "the difference is named")
             client.call("PING")
-        self.assertEqual(said().count(" stays "), 1)
+        self.assertEqual(said().count(" remains "), 1)
 
     def test_a_refused_file_does_not_claim_that_its_password_counts(self):
         self.write("requirepass = old")
@@ -421,35 +431,37 @@ class SettingsFile(unittest.TestCase):
         until(lambda: "out of range" in said(), 10, "the mistake is named")
         with Connection((HOST, self.base)) as client:
             self.assertEqual(client.call("AUTH", "old"), "OK")
-        self.assertNotIn("from now on", said())
+        self.assertNotRegex(said(), "now in effect|no longer need a password")
 
     def test_sighup_refuses_a_file_that_conflicts_with_config_set(self):
-        self.write()
+        pair = Authority(self.folder).issue("node")
+        files = (f"tls_cert_file = {pair.cert}", f"tls_key_file = {pair.key}", "tls_auth_clients = no")
+        self.write(*files)
         process, said = self.start()
         with Connection((HOST, self.base)) as client:
-            self.assertEqual(client.call("CONFIG", "SET", SOFT, "200MiB"), "OK")
-            self.write("client_output_hard_bytes = 2MiB", "maxclients = 77")
+            self.assertEqual(client.call("CONFIG", "SET", "tls-key-file", ""), "OK")
+            self.write("tls = allow", "maxclients = 77", *files)
             process.send_signal(signal.SIGHUP)
-            until(lambda: "client_output_hard_bytes" in said(), 10, "the file is read again")
-            self.assertEqual(values_of(client, HARD, SOFT, "maxclients"), [256 << 20, 200 << 20, 10000])
-            self.assertIn(f"{self.path}:3: --client_output_hard_bytes=2097152 is less", said())
+            until(lambda: "was set with CONFIG SET" in said(), 10, "the file is read again")
+            self.assertEqual(texts_of(client, "tls", "tls-key-file", "maxclients"), ["off", "", "10000"])
+            self.assertRegex(said(), f"{self.path}:3: --tls .*--tls_key_file")
             self.assertEqual(client.call("CONFIG", "SET", "timeout", "5"), "OK")
 
     def test_config_rewrite_refuses_a_file_that_conflicts_with_the_command_line(self):
         self.write()
-        self.start("--client_output_hard_bytes=2MiB")
+        self.start("--tls_key_file=")
         with Connection((HOST, self.base)) as client:
-            self.assertEqual(client.call("CONFIG", "SET", HARD, "1GiB", SOFT, "200MiB"), "OK")
-            self.assertIn("--client_output_hard_bytes=2097152 is less", client.call("CONFIG", "REWRITE"))
+            self.assertEqual(client.call("CONFIG", "SET", *tls_settings(self.folder)), "OK")
+            self.assertRegex(client.call("CONFIG", "REWRITE"), "would not start .*--tls_key_file")
         with open(self.path) as file:
-            self.assertNotIn("client_output", file.read())
+            self.assertNotRegex(file.read(), "(?m)^tls")
 
     def test_an_invalid_line_fails_the_start(self):
         for line, words in (
             ("requirepas_file = /etc/password", "did you mean requirepass_file?"),
             ("maxclients = 0", "out of range"),
-            ("--maxclients = 5", "there is no setting"),
-            (f"listen = {HOST}:{self.base}", "is already set in line 1"),
+            ("--maxclients = 5", "unknown setting"),
+            (f"listen = {HOST}:{self.base}", "is already set on line 1"),
         ):
             self.write(line)
             result = run_server(f"--config={self.path}")

@@ -137,24 +137,24 @@ class Http(ClusterTestCase):
 
     def test_a_killed_leader_is_reported_and_appears_in_the_events(self):
         for node in self.cluster.nodes:
-            until(lambda node=node: "3 of 3 nodes answer" in sentence(node), 10, f"{node}: all is well")
+            until(lambda node=node: "3 of 3 nodes are reachable" in sentence(node), 10, f"{node}: all is well")
         killed = self.leader
         killed.kill()
         others = [node for node in self.cluster.nodes if node is not killed]
         for node in others:
-            until(lambda node=node: f"n{killed.id} has not answered" in sentence(node), 10, f"{node} says who is missing")
+            until(lambda node=node: f"n{killed.id} has not responded" in sentence(node), 10, f"{node} says who is missing")
         leader = self.cluster.wait_leader(agreed=True)
         events = json.loads(get(others[0], "/api/events?since=0")[1])["events"]
-        self.assertTrue([event for event in events if f"n{leader.id}" in event["text"] and "leads in term" in event["text"]])
+        self.assertTrue([event for event in events if f"n{leader.id}" in event["text"] and "is the leader in term" in event["text"]])
         last = events[-1]["time_us"]
         self.assertEqual(json.loads(get(others[0], f"/api/events?since={last}")[1]), {"events": []})
 
         told = self.cluster.run_cli("events")
         self.assertEqual(told.returncode, 1, "one of the nodes does not answer")
-        self.assertRegex(told.stderr, rf"n{killed.id} \([0-9.:]+\) does not answer")
-        self.assertIn("leads in term", told.stdout)
+        self.assertRegex(told.stderr, rf"could not query n{killed.id} \([0-9.:]+\): ")
+        self.assertIn("is the leader in term", told.stdout)
         killed.start()
-        until(lambda: "3 of 3 nodes answer" in sentence(others[0]), 20, "all is well again")
+        until(lambda: "3 of 3 nodes are reachable" in sentence(others[0]), 20, "all is well again")
 
     def test_a_setting_that_keeps_its_value_is_no_event(self):
         def changes():
@@ -163,7 +163,7 @@ class Http(ClusterTestCase):
 
         for value in (77, 77, "0" * 1000 + "78"):
             self.assertEqual(self.leader.call("CONFIG", "SET", "slowlog-max-len", value), "OK")
-        self.assertEqual(changes(), [f"slowlog-max-len is {value} from now on" for value in (77, 78)])
+        self.assertEqual(changes(), [f"slowlog-max-len was set to {value}" for value in (77, 78)])
 
     def test_without_a_quorum_a_node_is_live_but_not_ready(self):
         for node in self.cluster.followers():
@@ -171,7 +171,7 @@ class Http(ClusterTestCase):
         until(lambda: get(self.leader, "/readyz")[0] == 503, 10, "the node is not ready")
         self.assertEqual(get(self.leader, "/livez")[0], 200)
         until(lambda: sentence(self.leader).startswith("No quorum"), 5, "the sentence tells it")
-        self.assertIn("[-] leader: it knows no leader", get(self.leader, "/readyz?verbose")[1])
+        self.assertIn("[-] leader: no leader is known", get(self.leader, "/readyz?verbose")[1])
 
     def test_the_http_port_is_read_only(self):
         self.assertEqual(get(self.leader, "/", method="POST")[0], 405)
@@ -269,7 +269,7 @@ class Port(unittest.TestCase):
         node = cluster.nodes[0]
         with socket.create_server((HOST, node.http_port)):
             with cluster:
-                self.assertIn("This node runs without it", node.log_tail(100))
+                self.assertIn("Continuing without HTTP", node.log_tail(100))
                 self.assertEqual(node.call("CONFIG", "GET", "http_port"), [b"http_port", b"0"])
             cluster = Cluster(1, flags=[f"--http_listen={HOST}:{node.http_port}"])
             process = subprocess.run(cluster.nodes[0].arguments(), capture_output=True, text=True, timeout=20)

@@ -123,7 +123,7 @@ class InfoAndConfig(ClusterTestCase):
         self.assertRegex(follower.call(*call), "^MOVED")
         self.assertIn("'maxclients'", self.leader.call(*call, "maxclients", "x"))
         self.assertIn("duplicate", self.leader.call(*call, "maxmemory-samples", "1"))
-        self.assertIn("within MULTI", self.connect().pipeline([["MULTI"], call])[1])
+        self.assertIn("inside MULTI", self.connect().pipeline([["MULTI"], call])[1])
         for node in self.cluster.nodes:
             self.assertEqual((self.get("timeout", node), self.get("maxmemory-policy", node)), ("0", "noeviction"))
         self.assertEqual(self.leader.call(*call), "OK")

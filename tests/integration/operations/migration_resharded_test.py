@@ -57,10 +57,10 @@ class Resharded(MigrationTestCase):
         migrate = self.migrate().wait_following()
         resharding.run("some keys")
         until(lambda: self.ours.call("DBSIZE") == len(self.keys) - 5, 20, "the old owner's deletions have arrived")
-        self.fails("is missing here", "compare", "--from", self.source.address)
+        self.fails("is missing in RaftKV", "compare", "--from", self.source.address)
         self.fails("--cluster fix", "migrate", "cutover")
         resharding.run("both assigned")
-        migrate.wait_for_text("follows the source", times=2)
+        migrate.wait_for_text("now following the source", times=2)
         self.cut_over()
         self.assertEqual(self.ours.call("EXISTS", *self.keys), len(self.keys))
 
@@ -86,11 +86,11 @@ class Resharded(MigrationTestCase):
         move.owner.pipeline([("SET", f"{{{tag}}}{i}", "stays") for i in range(10)])
         migrate = self.migrate().wait_following()
         self.force_slot("{b}", move.target)
-        migrate.wait_for_text("slots of the source have moved")
-        migrate.wait_for_text("follows the source", times=2)
+        migrate.wait_for_text("slots have moved on the source")
+        migrate.wait_for_text("now following the source", times=2)
         checked(move.target.call("SET", "{b}0", "dropped on the way back"))
         self.force_slot("{b}", move.owner)
-        migrate.wait_for_text("follows the source", times=3).kill()
+        migrate.wait_for_text("now following the source", times=3).kill()
         self.assertEqual(self.ours.call("EXISTS", "{b}0", "{b}1"), 0)
 
         checked(move.owner.call("SET", "{b}0", "dropped while migrate does not run"))
@@ -98,8 +98,8 @@ class Resharded(MigrationTestCase):
         migrate.wait(lambda: self.ours.call("EXISTS", "{b}0"), "the key has arrived").kill()
         for target in (move.target, move.owner):
             self.force_slot("{b}", target)
-        self.fails("slots of the source have moved", "migrate", "cutover")
-        self.migrate().wait_for_text("follows the source")
+        self.fails("slots have moved on the source", "migrate", "cutover")
+        self.migrate().wait_for_text("now following the source")
         self.cut_over()
         self.assertEqual(self.ours.call("EXISTS", "{b}0"), 0)
 
@@ -115,7 +115,7 @@ class Resharded(MigrationTestCase):
         checked(move.target.call("SET", "{b}0", "after the failover"))
         migrate.wait(lambda: self.ours.call("GET", "{b}0") == b"after the failover", "the new primary is followed")
         self.cut_over()
-        self.assertEqual(migrate.output().count("follows the source"), 1, migrate.output())
+        self.assertEqual(migrate.output().count("now following the source"), 1, migrate.output())
 
     def test_a_slot_without_an_owner_is_refused_with_a_remedy(self):
         self.start_source(cluster=True).call("CLUSTER", "DELSLOTS", 100)
@@ -184,7 +184,7 @@ class Resharded(MigrationTestCase):
                 move.set_slot(server, "NODE", target)
             time.sleep(0.2)  # the pace of the resharding
         self.source.wait_agreed()
-        migrate.wait_for_text("follows the source", times=2)
+        migrate.wait_for_text("now following the source", times=2)
         self.assertLessEqual(int(re.search(rb"sync_full:(\d+)", owner.call("INFO"))[1]), 3)
 
     def test_a_dead_primary_without_slots_and_the_order_of_acl_rules_do_not_matter(self):

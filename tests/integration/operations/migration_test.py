@@ -84,26 +84,26 @@ class Migrations(MigrationTestCase):
         cli(self.cluster, "migrate", "abort")
         self.assertEqual(migrate.exit_code(), 0)
         self.assertEqual([server.call("SET", "k", "w") for server in (self.ours, theirs)], ["OK", "OK"])
-        self.fails("without keys", "migrate", "--from", self.source.address)
+        self.fails("requires an empty cluster", "migrate", "--from", self.source.address)
 
     def test_dry_runs_say_what_would_be_lost_and_change_nothing(self):
         theirs = self.start_source()
         theirs.call("MSET", "a", 1, "b", 2, "left", 3)
         self.ours.call("FUNCTION", "LOAD", "#!lua name=own\nredis.register_function('f', function() return 1 end)")
-        self.fails("without function libraries", "migrate", "--from", self.source.address, "--dry_run")
+        self.fails("must not contain function libraries", "migrate", "--from", self.source.address, "--dry_run")
         self.ours.call("FUNCTION", "FLUSH")
         migrate = self.migrate("--skip_key", "left").wait_following()
         token = self.ours.call("RAFT.IMPORT", "STATE")[0]
-        self.assertIn("skipped: key 'left'", self.cluster.run_cli("migrate", "cutover", "--dry_run").stderr)
+        self.assertIn("skipped key 'left'", self.cluster.run_cli("migrate", "cutover", "--dry_run").stderr)
         self.assertTrue(json.loads(self.cluster.run_cli("migrate", "cutover", "--dry_run", "--json").stdout)["ok"])
         self.fails("'left'", "migrate", "cutover", "--reverse", "--dry_run")
         migrate.kill()
         self.assertEqual(theirs.call("DEL", "a", "b"), 2)
-        self.assertIn("would keep a copy with 2 keys", cli(self.cluster, "migrate", "abort", "--dry_run"))
+        self.assertIn("would keep a copy of the data (2 keys)", cli(self.cluster, "migrate", "abort", "--dry_run"))
         again = self.cluster.run_cli("migrate", "--from", self.source.address, "--copy_again", "--dry_run", "--json")
         self.assertEqual(json.loads(again.stdout)["copies"], [{"slots": "0-16383", "keys": 2, "complete": True, "source_keys": 1, "resumes": False}])
         dry_run = ("migrate", "--from", self.source.address, "--dry_run")
-        self.assertIn("would catch up", cli(self.cluster, *dry_run))
+        self.assertIn("would be brought up to date", cli(self.cluster, *dry_run))
         theirs.call("CONFIG", "SET", "repl-backlog-size", 16384)
         for _ in range(20):
             theirs.call("SET", "left", "x" * 50_000)
@@ -118,9 +118,9 @@ class Migrations(MigrationTestCase):
             theirs.pipeline([("FUNCTION", "LOAD", LIBRARY), ("ACL", "SETUSER", "app", "on", "+get")])
             cli(self.cluster, *verb, "--dry_run")
             theirs.call("FUNCTION", "LOAD", too_large)
-            self.fails("the library 'large' is refused", *verb, "--dry_run")
+            self.fails("library 'large' was rejected", *verb, "--dry_run")
             theirs.call("ACL", "SETUSER", "gone", "~" + "x" * 2**16)
-            self.fails("the user 'gone' is refused", *verb, "--dry_run", "--skip_functions")
+            self.fails("user 'gone' was rejected", *verb, "--dry_run", "--skip_functions")
             cli(self.cluster, *verb, "--dry_run", "--skip_functions", "--skip_user", "gone")
             self.assertEqual(self.ours.pipeline([("FUNCTION", "LIST"), ("ACL", "USERS")]), [[], [b"default"]])
 
@@ -128,20 +128,20 @@ class Migrations(MigrationTestCase):
         theirs.pipeline([("FUNCTION", "FLUSH"), ("ACL", "DELUSER", "app", "gone")])
         self.migrate().wait_following()
         assert_refusals("migrate", "cutover")
-        self.fails("the user 'gone' is refused", "migrate", "cutover")
-        self.fails("the library 'large' is refused", "migrate", "cutover", "--skip_users")
+        self.fails("user 'gone' was rejected", "migrate", "cutover")
+        self.fails("library 'large' was rejected", "migrate", "cutover", "--skip_users")
 
     def test_the_status_of_a_dead_migrate_fails_within_seconds(self):
         self.start_source()
         self.migrate().wait_following().kill()
         until(lambda: int(self.ours.call("RAFT.IMPORT", "STATE")[3]) >= 1500, 20, "three heartbeats are missing")
-        self.fails("nothing has arrived", "migrate", "status")
+        self.fails("no update for", "migrate", "status")
 
     def test_a_cutover_refuses_another_source(self):
         self.start_source()
         self.migrate().wait_following()
         refused = self.cluster.run_cli("migrate", "cutover", "--from", Source(self).address)
-        self.assertIn(f"the migration is from {self.source.address}", refused.stderr)
+        self.assertIn(f"does not match the running migration, whose source is {self.source.address}", refused.stderr)
 
     def test_a_cutover_fences_the_source_only_if_it_succeeds(self):
         theirs = self.start_source("repl-diskless-sync no\n")
@@ -149,7 +149,7 @@ class Migrations(MigrationTestCase):
         theirs.call("INCR", "n")
         self.fails("bytes behind", "migrate", "cutover", "--wait_ms", "50")
         self.assertEqual(theirs.call("INCR", "n"), 2)
-        self.migrate().wait_for_text("goes on")
+        self.migrate().wait_for_text("resuming the migration")
         self.cut_over()
         self.assertRegex(theirs.call("INCR", "n"), "^NOREPLICAS")
         self.assertEqual(self.ours.call("INCR", "n"), 3)
@@ -179,7 +179,7 @@ class Migrations(MigrationTestCase):
             second.process.send_signal(signal.SIGSTOP)
         first.process.send_signal(signal.SIGCONT)
         self.assertNotEqual(first.exit_code(), 0)
-        self.assertIn("the fence of another cutover", first.output())
+        self.assertIn("is fenced by another cutover", first.output())
         self.assertRegex(theirs.call("INCR", "n"), "^NOREPLICAS")
 
     def test_a_cutover_fails_if_its_fence_does_not_hold(self):
@@ -196,27 +196,27 @@ class Migrations(MigrationTestCase):
         theirs = self.start_source()
         self.migrate().wait_following().kill()
         theirs.pipeline([("INCR", "n"), ("CONFIG", "SET", "min-replicas-to-write", 1234567)])
-        self.fails("undo it by: CONFIG SET min-replicas-to-write 0", "migrate", "cutover", "--wait_ms", "50")
+        self.fails("is still in progress. To remove it, run: CONFIG SET min-replicas-to-write 0", "migrate", "cutover", "--wait_ms", "50")
 
     def test_the_scripts_of_redis_6_cannot_be_fenced(self):
         self.start_redis_6().call("EVAL", "return redis.call('INCR', 'n')", 0)
         self.migrate().wait_following()
-        self.fails("has run scripts", "migrate", "cutover")
+        self.fails("because it runs scripts", "migrate", "cutover")
         self.cut_over("--writers_stopped")
 
     def test_keys_from_redis_6_may_expire_later_but_not_earlier(self):
         self.start_redis_6().call("SET", "k", 1, "EX", 5000)
         self.ours.call("SET", "k", 1, "EX", 6000)
-        self.assertIn("1 expire later", cli(self.cluster, "compare", "--from", self.source.address))
+        self.assertIn(" 1 key will expire later in RaftKV", cli(self.cluster, "compare", "--from", self.source.address))
         self.ours.call("EXPIRE", "k", 4000)
-        self.fails("earlier here", "compare", "--from", self.source.address)
+        self.fails("earlier in RaftKV", "compare", "--from", self.source.address)
 
     def test_reverse_makes_the_source_a_replica_that_can_be_promoted(self):
         theirs = self.start_source("replica-read-only no\n")
         theirs.call("SET", "n", 1)
         self.migrate().wait_following()
         self.ours.call("ACL", "SETUSER", "own", "on", ">sesame", "+ping", "+replconf", "+psync")
-        self.fails("refuses the login", "migrate", "cutover", "--reverse", "--reverse_user", "own")
+        self.fails("rejected the replica's credentials", "migrate", "cutover", "--reverse", "--reverse_user", "own")
         password = self.enterContext(tempfile.NamedTemporaryFile(buffering=0))
         password.write(b"sesame\n")
         self.cut_over("--reverse", "--reverse_user", "own", "--reverse_password_file", password.name)
@@ -257,7 +257,7 @@ class Migrations(MigrationTestCase):
         self.fails("--from_password_file", "migrate", "--from", self.source.address)
         self.enterContext(mock.patch.dict(os.environ, RAFTKV_FROM_PASSWORD="other"))
         output = self.migrate("--from_user", "mover").wait_following().output()
-        self.assertRegex(output, "(?s)'default' is not copied.*'own' is not copied")
+        self.assertRegex(output, "(?s)'default' was not copied.*'own' was not copied")
         self.assertEqual(self.ours.call("FUNCTION", "LIST", "WITHCODE"), theirs.call("FUNCTION", "LIST", "WITHCODE"))
         theirs.pipeline([("ACL", "SETUSER", "app", "<old", ">new"), ("ACL", "DELUSER", "gone"), ("FUNCTION", "FLUSH")])
         self.cut_over(login=("--from_user", "mover"))
@@ -287,7 +287,7 @@ class Migrations(MigrationTestCase):
 
     def test_migrate_warns_that_min_replicas_to_write_counts_it(self):
         self.start_source("min-replicas-to-write 1\n")
-        self.migrate().wait_for_text("raise the setting by 1")
+        self.migrate().wait_for_text("increase the setting by 1")
 
     def test_a_copy_is_replaced_by_an_empty_one_only_on_request(self):
         theirs = self.start_source("enable-debug-command yes\n")
@@ -322,14 +322,14 @@ class Migrations(MigrationTestCase):
         migrate = self.migrate().wait_for_text("copied again")
         with contextlib.suppress(ConnectionLost):
             theirs.call("SHUTDOWN", "NOSAVE", "NOW")
-        migrate.wait_for_text("cannot connect")
+        migrate.wait_for_text("could not connect")
         self.assertEqual(self.ours.call("MGET", "a", "b"), [b"1", b"2"])
 
     def test_a_second_migrate_leaves_the_first_one_running(self):
         theirs = self.start_source()
         first = self.migrate().wait_following()
-        self.fails("not a successor", "migrate", "--from", Source(self).address)
-        self.fails("is running", "migrate", "--from", self.source.address)
+        self.fails("does not share that server's replication history", "migrate", "--from", Source(self).address)
+        self.fails("is already running", "migrate", "--from", self.source.address)
         theirs.call("SET", "k", 1)
         first.wait(lambda: self.ours.call("GET", "k"), "the first one goes on")
 
@@ -340,7 +340,7 @@ class Migrations(MigrationTestCase):
         theirs.pipeline([*[("SET", "k", "x" * 50_000)] * 40, ("CONFIG", "SET", "rdb-key-save-delay", 20_000_000)])
         first = self.migrate()
         first.wait(lambda: "waiting" in self.cluster.run_cli("migrate", "status").stdout, "the first one waits")
-        self.migrate().wait_for_text("is running")
+        self.migrate().wait_for_text("is already running")
         self.assertIsNone(first.process.poll())
         theirs.call("CLIENT", "KILL", "TYPE", "replica")
 
@@ -356,14 +356,14 @@ class Migrations(MigrationTestCase):
         def status():
             return self.cluster.run_cli("migrate", "status").stdout
 
-        migrate.wait(lambda: "sends a new copy" in status() or self.ours.call("DBSIZE") == 0, "the next copy has begun")
+        migrate.wait(lambda: "is performing a full resync" in status() or self.ours.call("DBSIZE") == 0, "the next copy has begun")
         self.assertEqual(self.ours.call("DBSIZE"), 3)
         theirs.pipeline([("CONFIG", "SET", "rdb-key-save-delay", 0), ("CLIENT", "KILL", "TYPE", "replica")])
         migrate.wait_following()
         self.cut_over()
 
     def test_migrate_after_a_cutover_does_not_advise_to_delete_the_data(self):
-        for flags, text in (((), "is fenced: a cutover has been done"), (("--writers_stopped",), "only current data")):
+        for flags, text in (((), "was fenced by an earlier cutover"), (("--writers_stopped",), "only current copy")):
             self.ours.call("FLUSHALL")
             self.start_source().call("SET", "k", 1)
             self.migrate().wait_following()
@@ -371,13 +371,13 @@ class Migrations(MigrationTestCase):
             again = self.cluster.run_cli("migrate", "--from", self.source.address)
             self.assertEqual(again.returncode, 1)
             self.assertIn(text, again.stderr)
-            self.assertNotRegex(again.stderr, "FLUSH|raise")
+            self.assertNotRegex(again.stderr, "FLUSH|raise|increase")
 
     def test_the_cluster_is_not_its_own_source(self):
         with Cluster(1, single=True) as cluster:
             node = cluster.wait_leader()
             for port in (node.single_port, node.port):
-                Migrate(self, cluster, "--from", f"{HOST}:{port}").wait_for_text("this cluster itself")
+                Migrate(self, cluster, "--from", f"{HOST}:{port}").wait_for_text("is part of the target cluster")
             self.assertEqual(cluster.call("SET", "k", 1), "OK")
 
     def test_compare_reads_a_source_that_is_above_maxmemory(self):
@@ -414,12 +414,12 @@ class Migrations(MigrationTestCase):
         theirs.pipeline([("ACL", "SETUSER", name, "on") for name in ("app", "gone", "own")])
         self.migrate("--skip_user", "own").wait_following()
         theirs.call("ACL", "DELUSER", "gone")
-        self.assertRegex(self.cluster.run_cli("migrate", "cutover").stderr, "(?s)'gone' is deleted.*skipped: user 'own'")
+        self.assertRegex(self.cluster.run_cli("migrate", "cutover").stderr, "(?s)deleted user 'gone' from the cluster.*skipped user 'own'")
         self.assertEqual(self.ours.call("ACL", "USERS"), [b"app", b"default"])
 
     def test_a_replica_is_no_source(self):
         self.start_source().call("REPLICAOF", HOST, free_port_base(1))
-        self.fails("give its primary", "migrate", "--from", self.source.address)
+        self.fails("specify its primary", "migrate", "--from", self.source.address)
 
     def test_without_psync_the_cutover_repairs_changes_that_had_no_notification(self):
         theirs = self.start_source(NO_PSYNC)
@@ -442,7 +442,7 @@ class Migrations(MigrationTestCase):
         self.source.fill(keys=2100, large_mb=0)
         migrate = self.migrate().wait_following()
         self.source.server_of("{a}").call("FLUSHALL")
-        migrate.wait_for_text("follows the source", times=2)
+        migrate.wait_for_text("now following the source", times=2)
         self.source.server_of("{c}").call("SET", "{c}late", 1)
         self.cut_over()
         self.assertEqual(self.ours.call("DBSIZE"), 1101)
@@ -454,7 +454,7 @@ class Migrations(MigrationTestCase):
         self.start_source(f"tls-port {port}\n{files}").call("SET", "k", os.urandom(300_000))
         there = ["--from", f"rediss://{HOST}:{port}"]
         flags = ["--from_cert", pair.cert, "--from_key", pair.key]
-        self.fails("we refuse its certificate", "migrate", *there, *flags)
+        self.fails("could not verify the remote certificate", "migrate", *there, *flags)
         flags += ["--from_cacert", authority.cert]
         Migrate(self, self.cluster, *there, *flags).wait_following()
         self.cut_over(*flags)
@@ -462,16 +462,16 @@ class Migrations(MigrationTestCase):
     def test_compare_names_each_kind_of_difference(self):
         theirs = self.start_source()
         cases = [
-            ("SET a 1", "PING", "'a' is missing here"),
-            ("PING", "SET b 1", "'b' is only here"),
-            ("SET c 1", "SADD c 1", "'c' has another type"),
-            ("SET d 1 EX 999", "SET d 1", "'d' has no TTL here"),
-            ("SET e 1 PXAT 9000000000000", "SET e 1 PXAT 9000000000001", "'e' expires 1 ms later here"),
-            ("RPUSH f 1 2", "RPUSH f 2 1", "'f' has another value"),
-            ("SADD g 1", "SADD g 1 2", "'g' has another value"),
-            ("HSET h a 1", "HSET h a 2", "'h' has another value"),
-            ("ZADD i 1 a", "ZADD i 1.5 a", "'i' has another value"),
-            ("XGROUP CREATE j g 0 MKSTREAM", "XGROUP CREATE j g 1 MKSTREAM", "'j' has another value"),
+            ("SET a 1", "PING", "'a' is missing in RaftKV"),
+            ("PING", "SET b 1", "'b' exists only in RaftKV"),
+            ("SET c 1", "SADD c 1", "'c' has a different type"),
+            ("SET d 1 EX 999", "SET d 1", "'d' has a TTL on the source but not in RaftKV"),
+            ("SET e 1 PXAT 9000000000000", "SET e 1 PXAT 9000000000001", "'e' expires 1 ms later in RaftKV"),
+            ("RPUSH f 1 2", "RPUSH f 2 1", "'f' has a different value"),
+            ("SADD g 1", "SADD g 1 2", "'g' has a different value"),
+            ("HSET h a 1", "HSET h a 2", "'h' has a different value"),
+            ("ZADD i 1 a", "ZADD i 1.5 a", "'i' has a different value"),
+            ("XGROUP CREATE j g 0 MKSTREAM", "XGROUP CREATE j g 1 MKSTREAM", "'j' has a different value"),
         ]
         theirs.call("HSET", "same", "a", 1, "b", 2)
         self.ours.call("HSET", "same", "b", 2, "a", 1)

@@ -33,18 +33,18 @@ class ByValue(migration_test.MigrationTestCase):
         self.send(theirs, "SET n 1, SET \xff 1, NEWINCR \xff 1, MULTI, NEWINCR n 5, INCR n, EXEC, COPY n copy, BITOP NOT inverse copy")
         self.send(theirs, "COPY n far DB 1, RENAME copy renamed, MOVE renamed 2, SWAPDB 1 3, SET last 1")
         self.running.wait(lambda: self.ours.call("GET", "last"), "the writes have arrived")
-        self.fails("keys by value", "migrate", "cutover", "--wait_ms", "200")
+        self.fails("still recopying", "migrate", "cutover", "--wait_ms", "200")
         self.running.kill()
         self.send(theirs, "INCR n, ACL SETUSER default +dump")
-        self.migrate().wait_for_text("goes on")
-        self.assertNotIn("Compared all", self.cut_over())
+        self.migrate().wait_for_text("resuming the migration")
+        self.assertNotIn("Compared ", self.cut_over())
         self.assertEqual(self.ours.call("GET", "n"), b"8")
 
     def test_a_value_takes_its_place_in_the_stream_of_a_hot_key(self):
         theirs = self.start()
         for _ in range(20):
             theirs.pipeline([("NEWINCR", "n", 1)] + [("INCR", "n")] * 2000)
-        self.assertNotIn("Compared all", self.cut_over())
+        self.assertNotIn("Compared ", self.cut_over())
         self.assertEqual(self.ours.call("GET", "n"), b"40020")
 
     def test_writes_whose_result_may_differ_arrive_as_the_source_has_them(self):
@@ -53,7 +53,7 @@ class ByValue(migration_test.MigrationTestCase):
         theirs.call("SADD", "set", *(f"m{i}" for i in range(100)))
         self.send(theirs, "ZADD z 0.1 a 0.2 b 0.2 c 1 1, ZRANGESTORE z z (1 + BYLEX")
         self.send(theirs, "SORT set BY absent* ALPHA STORE ties, LPOP ties, XADD x MAXLEN ~ 1 LIMIT 5 * f v")
-        self.assertNotIn("Compared all", self.cut_over())
+        self.assertNotIn("Compared ", self.cut_over())
 
     def test_json_writes_whose_result_may_differ_are_not_replayed(self):
         """No package has a server with JSON, so other commands get these names. A replay of one would fail."""
@@ -62,25 +62,25 @@ class ByValue(migration_test.MigrationTestCase):
         writes = [f"SET {path} 1" for path in ("$.*", "$..a", "$[?@]", "$[0,1]", "$[-1]", "$[:1]", "$['a/b']")]
         writes += ["ARRPOP FORMAT EXPAND $.*", "DEL $.a", "NUMMULTBY $.a 2", "CLEAR $", "ARRTRIM $.a 0 1 2"]
         theirs.pipeline([(f"JSON.{name}", key, *rest) for key, (name, *rest) in enumerate(map(str.split, writes))])
-        self.assertNotIn("Compared all", self.cut_over())
+        self.assertNotIn("Compared ", self.cut_over())
         self.assertEqual(self.ours.call("DBSIZE"), len(writes))
-        self.assertNotIn("fail here", self.running.output())
+        self.assertNotIn("fail in RaftKV", self.running.output())
 
     def test_a_result_arrives_although_the_source_names_another_key_for_it(self):
         theirs = self.start()
         self.send(theirs, "GEOADD g 1 1 a, GEORADIUS g 1 1 5 km STORE a STORE b, GEORADIUSBYMEMBER g a 5 km STOREDIST c STOREDIST d")
         self.send(theirs, "RPUSH list b a, SORT list STORE store ALPHA")
-        self.assertNotIn("Compared all", self.cut_over())
+        self.assertNotIn("Compared ", self.cut_over())
 
     def test_a_renamed_command_reaches_another_database(self):
         self.send(self.start(config="rename-command MOVE NEWMOVE\n"), "SET k 1, NEWMOVE k 1")
-        self.assertNotIn("Compared all", self.cut_over())
+        self.assertNotIn("Compared ", self.cut_over())
 
     def test_an_unknown_command_reaches_another_database(self):
         theirs = self.start_patched_source(b"copy", b"twin")
         self.migrate().wait_following()
         self.assertEqual(self.send(theirs, "SET k 1, TWIN k far DB 1"), ["OK", 1])
-        self.assertIn("Compared all", self.cut_over())
+        self.assertIn("Compared ", self.cut_over())
 
     def test_keys_are_copied_by_value_while_the_source_is_above_maxmemory(self):
         theirs = self.start()
@@ -103,11 +103,11 @@ class ByValue(migration_test.MigrationTestCase):
 
     def test_the_cutover_compares_all_keys_after_a_write_with_unknown_keys(self):
         self.send(self.start(), "SET a 1, NEWFLUSH, SET b 1")
-        self.assertIn("Compared all", self.cut_over())
+        self.assertIn("Compared ", self.cut_over())
 
     def test_a_write_that_redis_does_not_replicate_gets_a_warning_whose_advice_works(self):
         self.send(self.start(), "BITFIELD a OVERFLOW FAIL INCRBY u1 0 1, BITFIELD b OVERFLOW FAIL INCRBY u1 0 2")
-        self.running.wait_for_text("cutover --compare_all")
+        self.running.wait_for_text("cutover with --compare_all")
         self.cut_over("--compare_all")
 
     def test_the_cutover_compares_all_keys_if_too_many_are_stale(self):
@@ -116,7 +116,7 @@ class ByValue(migration_test.MigrationTestCase):
         theirs.pipeline([("NEWINCR", f"{i:0500}", i) for i in range(600)])
         self.running.wait_for_text("too many keys")
         theirs.call("ACL", "SETUSER", "default", "+dump")
-        self.assertIn("Compared all", self.cut_over())
+        self.assertIn("Compared ", self.cut_over())
 
     def test_the_cutover_copies_what_the_stream_leaves_out_of_consumer_groups(self):
         theirs = self.start()
@@ -125,12 +125,12 @@ class ByValue(migration_test.MigrationTestCase):
             theirs.call("XREADGROUP", "GROUP", "g", "c", "STREAMS", key, 0)
         theirs.call("XDEL", "deleted", 1)
         self.assertIn("groups of 2 streams", cli(self.cluster, "compare", "--from", self.source.address))
-        self.assertNotIn("Compared all", self.cut_over())
+        self.assertNotIn("Compared ", self.cut_over())
         self.assertEqual([row[3] for row in self.ours.call("XPENDING", "x", "g", "-", "+", 9)], [2, 2])
         for change in ("XGROUP CREATECONSUMER x g idle", "XCLAIM x g c 0 1", "XGROUP SETID x g 2 ENTRIESREAD 1", "XSETID x 2 ENTRIESADDED 9"):
             before = self.ours.call("DUMP", "x")
             self.send(self.ours, change)
-            self.fails("'x' has other", "compare", "--from", self.source.address)
+            self.fails("'x' has different", "compare", "--from", self.source.address)
             self.ours.call("RESTORE", "x", 0, before, "REPLACE")
 
     def test_a_key_that_the_cluster_cannot_hold_stops_the_migration_until_it_is_skipped(self):
@@ -140,19 +140,19 @@ class ByValue(migration_test.MigrationTestCase):
             theirs.pipeline([("SELECT", database), ("RPUSH", key, value)])
             self.assertEqual(self.running.exit_code(), 1)
             flags += shlex.split(re.search("--skip_key='.*'", self.running.output())[0])
-            self.running = self.migrate(flags[-1]).wait_for_text("skipped: key")
+            self.running = self.migrate(flags[-1]).wait_for_text("skipped key")
         self.send(theirs, "RPUSH huge small, RPOPLPUSH huge popped")
-        self.fails("The data differ", "migrate", "cutover", "--reverse")
+        self.fails("The source and the cluster differ", "migrate", "cutover", "--reverse")
         cutover = self.cluster.run_cli("migrate", "cutover", "--wait_ms", "60000")
-        self.assertRegex(cutover.stderr, r"skipped: key 'far \\x27\\xff' in database 19\n.*skipped: key 'huge'")
+        self.assertRegex(cutover.stderr, r"skipped key 'far \\x27\\xff' in database 19\n.*skipped key 'huge'")
         self.assertEqual(self.ours.pipeline([("KEYS", "*"), ("LINDEX", "popped", 0)]), [[b"popped"], b"small"])
-        self.assertIn("2 keys were skipped", cli(self.cluster, "compare", "--from", self.source.address, *flags))
+        self.assertIn("Skipped 2 keys", cli(self.cluster, "compare", "--from", self.source.address, *flags))
 
     def test_a_large_stream_arrives_whose_last_id_is_below_a_deleted_one(self):
         theirs = self.start_source()
         theirs.call("XADD", "x", 1, "f", os.urandom(300_000))
         self.send(theirs, "XADD x 2 f v, XDEL x 2, XSETID x 1")
-        self.migrate().wait_for_text("follows the source")
+        self.migrate().wait_for_text("now following the source")
         self.cut_over()
 
     def test_import_writes_large_values_in_slices(self):
@@ -165,7 +165,7 @@ class ByValue(migration_test.MigrationTestCase):
         for _ in range(2):
             self.assertIn("imported=8", cli(self.cluster, "import", dump))
         self.ours.call("APPEND", "string", "x")
-        self.fails("left alone ('string')", "import", dump)
+        self.fails("with a different value ('string')", "import", dump)
         cli(self.cluster, "import", dump, "--replace")
         cli(self.cluster, "compare", "--from", self.source.address)
 
@@ -180,7 +180,7 @@ class SlowWrites(migration_test.MigrationTestCase):
         writes = [("LINSERT", "list", "AFTER", 99_999, i) for i in range(800)]
         theirs.pipeline([*writes, ("MULTI",), ("SELECT", 1), ("FLUSHDB",), ("SELECT", 0), *writes, ("SET", "last", 1), ("EXEC",)])
         self.migrate().wait(lambda: self.ours.call("GET", "last"), "the writes have arrived")
-        self.assertNotIn("Compared all", self.cut_over())
+        self.assertNotIn("Compared ", self.cut_over())
 
 
 class DocumentedWrites(unittest.TestCase):

@@ -30,9 +30,9 @@ class OperatorMistakes(ClusterTestCase):
         for node in self.cluster.nodes:
             with single(node) as client:
                 reply = client.call("SHUTDOWN", "NOSAVE")
-                self.assertIn("SHUTDOWN is for one node", reply)
+                self.assertIn("SHUTDOWN applies to a single node", reply)
                 self.assertIn(f"{HOST}:{leader.port}", reply)
-                self.assertIn("CONFIG REWRITE is for one node", client.call("CONFIG", "REWRITE"))
+                self.assertIn("CONFIG REWRITE applies to a single node", client.call("CONFIG", "REWRITE"))
                 self.assertEqual(client.call("CONFIG", "SET", "timeout", "0"), "OK")
         self.assertTrue(leader.answers())
 
@@ -42,7 +42,7 @@ class OperatorMistakes(ClusterTestCase):
             self.assertIn("ERR", client.call("FLUSHALL", "NOW"))
             self.assertNotIn("All keys were deleted", self.events())
             self.assertEqual(client.call("EVAL", "return redis.call('FLUSHALL')", 0), "OK")
-            until(lambda: f"All keys were deleted: FLUSHALL by the client {address}" in self.events(), 10, "the event", 0.2)
+            until(lambda: f"All keys were deleted by FLUSHALL from client {address}" in self.events(), 10, "the event", 0.2)
 
     def test_reaching_the_client_limit_is_reported_clearly(self):
         node = self.cluster.followers()[0]
@@ -54,11 +54,11 @@ class OperatorMistakes(ClusterTestCase):
                 )
                 self.assertEqual(said.returncode, 2, said)
                 self.assertIn("max number of clients reached", said.stderr)
-                self.assertIn("raise maxclients", said.stderr)
+                self.assertIn("Increase maxclients", said.stderr)
                 said = self.cluster.run_cli("doctor")
-                self.assertIn("raise maxclients in the settings file", said.stdout)
+                self.assertIn("Increase maxclients in its settings file", said.stdout)
                 self.assertNotIn("firewall", said.stdout)
-                self.assertIn("refuses (ERR max number", self.cluster.run_cli("status").stdout)
+                self.assertIn("error (ERR max number", self.cluster.run_cli("status").stdout)
                 rejected = int(last.call("INFO", "stats").decode().split("rejected_connections:")[1].split()[0])
                 with single(node) as another:
                     self.assertIn("max number of clients", another.call("PING"))
@@ -72,7 +72,7 @@ class OperatorMistakes(ClusterTestCase):
         try:
             self.assertEqual([client.call("PING") for client in clients], ["PONG"] * 5)
             self.assertEqual(node.call("CONFIG", "SET", "maxclients", "5"), "OK")
-            words = f"n{node.id} has 5 connections of at most 5."
+            words = f"n{node.id} has 5 client connections; maxclients is 5."
             until(lambda: words in self.cluster.run_cli("doctor").stdout, 10, words, 0.3)
         finally:
             for client in clients:
@@ -85,7 +85,7 @@ class OperatorMistakes(ClusterTestCase):
         with open("/dev/full", "w") as full:
             result = subprocess.run(command, stdout=full, stderr=subprocess.PIPE, text=True, timeout=30)
         self.assertEqual(result.returncode, os.EX_IOERR)
-        self.assertIn("the output can't be written: No space left", result.stderr)
+        self.assertIn("could not write the output: No space left", result.stderr)
         # Python and most services ignore SIGPIPE, so the program itself has to notice this.
         for restore in (True, False):
             reader, writer = os.pipe()
@@ -118,17 +118,17 @@ class DuringClusterChanges(unittest.TestCase):
                     return [line for line in written if words in line]
 
             try:
-                until(lambda: len(lines("This node runs release")) == 3, 20, "each node has begun")
+                until(lambda: len(lines("This node is running release")) == 3, 20, "each node has begun")
                 first = cluster.nodes[0]
                 first.kill()
                 first.start()
                 cluster.wait_all()
-                until(lambda: len(lines("n1   note     This node runs")) == 2, 20, "the new process is followed")
+                until(lambda: len(lines("n1   note     This node is running")) == 2, 20, "the new process is followed")
                 new = cluster.new_node(4)
                 until(new.answers, 20, f"{new} answers")
                 added = cluster.run_cli("members", "add", "--id", "4", "--client", f"{HOST}:{new.port}", "--peer", f"{HOST}:{new.peer_port}")
                 self.assertEqual(added.returncode, 0, added)
-                until(lambda: lines("n4   note     This node runs"), 20, "the new member is followed")
+                until(lambda: lines("n4   note     This node is running"), 20, "the new member is followed")
                 time.sleep(1.5)  # time for two more requests
                 told = lines("")
                 self.assertEqual(len(told), len(set(told)), "an event is told twice")
@@ -142,7 +142,7 @@ class DuringClusterChanges(unittest.TestCase):
             flags = ["--client", f"{HOST}:{old.port}", "--peer", f"{HOST}:{old.peer_port}", "--deadline", "5"]
             result = cluster.run_cli("members", "replace", "--id", str(old.id), "--new_id", "7", *flags)
             self.assertEqual(result.returncode, 3, result)
-            self.assertIn(f"node {old.id} still runs: stop it, and start node 7 there", result.stderr)
+            self.assertIn(f"still in use by node {old.id}; stop that node and start node 7 there", result.stderr)
             self.assertIn("removed", cluster.run_cli("status").stdout)
 
     def test_without_a_quorum_a_leadership_transfer_fails_fast_and_says_why(self):
@@ -156,7 +156,7 @@ class DuringClusterChanges(unittest.TestCase):
             self.assertLess(time.monotonic() - began, 30 * TIME_FACTOR)
             self.assertEqual(result.returncode, 1, result)
             self.assertIn("waiting for a leader", result.stderr)
-            self.assertIn("nothing was changed", result.stderr)
+            self.assertIn("Nothing was changed", result.stderr)
 
 
 class FewDescriptors(unittest.TestCase):

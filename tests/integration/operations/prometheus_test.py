@@ -141,7 +141,7 @@ class Prometheus(ClusterTestCase):
         self.check_each_query_of_the_dashboard_has_a_result()
 
         first, second = self.cluster.followers()
-        without_first, without_leader = f"node {first.id} does not respond", "no reachable node has a leader"
+        without_first, without_leader = f"node {first.id} is not responding", "no reachable node has a leader"
         until(lambda: not self.told(without_first) and not self.told(without_leader), 60, "nothing is wrong")
         first.kill()
         until(lambda: self.told(without_first), 60, "an alert for the node that is down")

@@ -51,7 +51,7 @@ class Site:
             self.configure(name, node)
         self.make_stand_ins()
         stack.enter_context(self.cluster)
-        (users,) = blocks_of("security.md", "Ready users")
+        (users,) = blocks_of("security.md", "Recommended users")
         for line in users.splitlines():
             assert self.cluster.call(*line.replace("PASSWORD", line.split()[2]).split()) == "OK", line
         self.cluster.user = self.cluster.password = "admin"
@@ -152,7 +152,7 @@ class Site:
         index = int(leader["raft_applied_index"])
 
         def reached():
-            listings = [offline("backup", "list", folder) for folder in self.archive.glob("*-" + leader["raft_cluster_id"])]
+            listings = [offline("backup", "list", folder) for folder in self.archive.glob("*-" + leader["raft_shard_id"])]
             return any(period["last"]["index"] >= index for listing in listings for period in listing.get("periods", []))
 
         until(reached, 60, f"the archive reaches index {index}", 0.1)
@@ -190,13 +190,13 @@ class RecoveryPages(unittest.TestCase):
         site = self.site()
         with site.backup():
             site.write()
-        old_id, archive = site.cluster.cluster_id(), files_of(site.archive)
+        old_id, archive = site.cluster.shard_id(), files_of(site.archive)
         site.lose(*site.cluster.nodes)
         each, _ = blocks_of("recovery.md", "Restore a backup")
         for node in site.cluster.nodes:
             self.assertIn("keys=30 ", site.shell(node, each, user=None))
         site.check()
-        self.assertNotEqual(site.cluster.wait_leader().raft()["raft_cluster_id"], old_id)
+        self.assertNotEqual(site.cluster.wait_leader().raft()["raft_shard_id"], old_id)
         self.assertEqual(files_of(site.archive), archive)
         for node in site.cluster.nodes:
             until(lambda node=node: not list(Path(node.data_dir).glob(".restore*")), 30, "the imported file is deleted")
@@ -204,7 +204,7 @@ class RecoveryPages(unittest.TestCase):
         # Locked out: no password of the backup's users is known.
         (commands,) = blocks_of("security.md", "Locked out")
         leader = site.cluster.wait_leader()
-        waiting = f"until grep -q 'operator can log in' {leader.log_path}; do sleep 0.1; done\nREDISCLI_AUTH"  # as reload.sh does
+        waiting = f"until grep -q 'operator login is now enabled' {leader.log_path}; do sleep 0.1; done\nREDISCLI_AUTH"  # as reload.sh does
         self.assertIn("OK", site.shell(leader, commands, {">...": ">new", "REDISCLI_AUTH": waiting}, user=None))
         site.cluster.password = "new"
         site.check()
@@ -222,26 +222,26 @@ class RecoveryPages(unittest.TestCase):
         site.shell(first, for_all, {"2026-12-26T14:02:00Z": "2001-01-01T00:00:00Z"}, code=1)
         (first.home / "damaged.rdb").write_bytes(b"REDIS0010\xfe")
         self.assertIn(".restore.rdb", site.shell(first, each, {"/mnt/backups/raftkv": "damaged.rdb"}, code=1))
-        site.set(first, f"cluster_id = {site.cluster.cluster_id()}\n")
-        self.assertIn("remove join and cluster_id", site.shell(first, each, code=1))
-        site.set(first, "", without=["cluster_id"])
+        site.set(first, f"shard_id = {site.cluster.shard_id()}\n")
+        self.assertIn("remove join and shard_id", site.shell(first, each, code=1))
+        site.set(first, "", without=["shard_id"])
         site.cluster.wait_all()
         self.assertEqual([name for name in os.listdir(first.data_dir) if name.startswith(("removed", ".restore"))], [])
 
         site.shell(first, for_all, {"2026-12-26T14:02:00Z": moment}, user=None)
         site.check()
         for node in site.cluster.nodes:
-            self.assertEqual(offline("backup", "list", f"{node.data_dir}/removed-1")["cluster_id"], site.cluster.cluster_id())
+            self.assertEqual(offline("backup", "list", f"{node.data_dir}/removed-1")["shard_id"], site.cluster.shard_id())
 
     def test_a_lost_quorum_keeps_every_entry_of_the_survivor(self):
         site = self.site()
         survivor, second, third = site.cluster.nodes
         force, start, add = blocks_of("recovery.md", "When the quorum is permanently lost")
         self.assertIn("has a leader and a quorum", site.shell(survivor, force, code=1))
-        self.assertIn("refuse the login", site.shell(survivor, force, user=None, code=1))
+        self.assertIn("are running but rejected the login", site.shell(survivor, force, user=None, code=1))
         self.assertIn("is in use", site.shell(survivor, start, code=1))
         with site.backup():
-            site.set(survivor, f"cluster_id = {site.cluster.cluster_id()}\n")
+            site.set(survivor, f"shard_id = {site.cluster.shard_id()}\n")
             site.write()
             site.cluster.wait_caught_up(survivor)
             survivor.kill()  # it forgets that its last entry is committed
@@ -252,19 +252,19 @@ class RecoveryPages(unittest.TestCase):
             end = survivor.raft()["raft_last_index"]  # the archiver has written, too, until the crash
 
             export = f"raftkv-cli export --node {HOST}:{survivor.port} --out part.rdb\n"
-            self.assertRegex(site.shell(survivor, export, code=1), f"part.rdb is incomplete: .* at snapshot_index=\\d+, .* to {end} of n1.* was kept")
+            self.assertRegex(site.shell(survivor, export, code=1), f"part.rdb is incomplete.*snapshot_index=\\d+.* to {end}, .* n1 .* was kept")
             (survivor.home / "part.rdb").write_text("an earlier export")
-            self.assertIn("is left as it was", site.shell(survivor, export.rstrip() + " --replace\n", code=1))
+            self.assertIn("was not overwritten", site.shell(survivor, export.rstrip() + " --replace\n", code=1))
             self.assertEqual((survivor.home / "part.rdb").read_text(), "an earlier export")
-            self.assertIn("may have acknowledged writes", site.shell(survivor, "raftkv-cli restore /var/lib/raftkv --out less.rdb\n", code=1))
+            self.assertIn("may contain acknowledged writes", site.shell(survivor, "raftkv-cli restore /var/lib/raftkv --out less.rdb\n", code=1))
 
-            self.assertIn("begins a new archive", site.shell(survivor, force, user=None))
+            self.assertIn("starts a new archive", site.shell(survivor, force, user=None))
             site.check()
             site.write()
         self.assertEqual(len(list(site.archive.glob("*/ARCHIVE"))), 2)
         settings, _ = blocks_of("production.md", "Replace a machine")
         for name, node, new_id in (("10.0.0.2", second, 4), ("10.0.0.3", third, 5)):
-            lines = re.sub(r"\b[0-9a-f]{40}\b", survivor.raft()["raft_cluster_id"], settings.replace("10.0.0.3", name))
+            lines = settings.replace("10.0.0.3", name).replace("SHARD_ID", survivor.raft()["raft_shard_id"])
             site.set(node, filled(lines, site.examples(node) | {"node_id = 4": f"node_id = {new_id}"}), without=["cluster"])
             site.shell(node, start)
             site.shell(survivor, add.replace("10.0.0.2", name), {"--id 4": f"--id {new_id}"})
@@ -281,7 +281,7 @@ class RecoveryPages(unittest.TestCase):
             file.seek(file.read().index(b"app:17"))
             file.write(b"X")
         (report,) = blocks_of("recovery.md", "When there is no other copy")
-        self.assertIn("LOST BY THAT: entry", site.shell(node, report))
+        self.assertIn("LOST TO DAMAGE: entry", site.shell(node, report))
         site.shell(node, report.rstrip() + " --yes_i_accept_data_loss\n")
         site.acknowledged.remove("app:17")
         site.check()
@@ -314,7 +314,7 @@ class RecoveryPages(unittest.TestCase):
         site.check()
 
         (session,) = blocks_of("recovery.md", "When the cluster's time is wrong")
-        self.assertRegex(site.shell(node, commands_in(session)), r"nothing was changed.*\n+OK\n")
+        self.assertRegex(site.shell(node, commands_in(session)), r"No changes were made.*\n+OK\n")
         site.check()
 
     def test_an_export_and_a_restored_file_become_a_cluster(self):

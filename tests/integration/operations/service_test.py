@@ -146,7 +146,7 @@ class Service(WithFolder):
         self.assertIn(f"{self.settings}:3: ", refused.stderr)
         nodes = ("--nodes", f"{HOST}:{self.port}")
         self.assertIn(f"{self.settings}:3: ", self.cli("events", *nodes).stdout)
-        until(lambda: "n1 has refused a reload" in self.cli("doctor", *nodes).stdout, 30, "the doctor reports it")
+        until(lambda: "n1 could not reload" in self.cli("doctor", *nodes).stdout, 30, "the doctor reports it")
         self.assertNotIn("sesame", self.log.read_text())
 
         self.write()
@@ -161,7 +161,7 @@ class Service(WithFolder):
         (self.folder / "password").unlink()
         refused = self.reload()
         self.assertEqual(refused.returncode, 1)
-        self.assertIn("The previous passwords stay in force", refused.stderr)
+        self.assertIn("The previous passwords remain in effect", refused.stderr)
 
     def test_check_config_reads_the_files_and_touches_nothing(self):
         self.enterContext(socket.create_server((HOST, self.port)))
@@ -187,7 +187,7 @@ class Service(WithFolder):
         self.write()
         lines = self.log_warning(journal=True)
         self.assertIn(r'<4>script: a\x0a<0>"b\xff', lines)
-        self.assertTrue(any(line.startswith("<6>This node runs release") for line in lines), lines)
+        self.assertTrue(any(line.startswith("<6>This node is running release") for line in lines), lines)
         self.assertEqual([line for line in lines if not re.match("<[346]>", line)], [])
 
     def test_each_line_is_json_on_request(self):
@@ -239,7 +239,7 @@ class Service(WithFolder):
         self.write("node_id = 2", f"cluster = 1@{HOST}:1@{HOST}:3,2@{HOST}:2@{HOST}:4")
         status = self.cli("status")
         self.assertEqual(re.findall(rf"^\? +{HOST}:(\d)", status.stdout, re.MULTILINE), ["2", "1"], status)
-        self.assertIn("no node answers", status.stdout)
+        self.assertIn("no node is reachable", status.stdout)
 
 
 class Manuals(WithFolder):

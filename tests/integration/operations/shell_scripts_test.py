@@ -56,7 +56,9 @@ class Scripts(unittest.TestCase):
         """Whether the process runs. If it has ended, process 1 may not have noticed that yet."""
         try:
             with open(f"/proc/{pid}/stat") as stat:
-                return stat.read().rsplit(")", 1)[1].split()[0] != "Z"
+                fields = stat.read().rsplit(")", 1)[1].split()
+            # The main thread is a zombie before the other threads have exited, and the last of them closes the ports.
+            return fields[0] != "Z" or fields[17] != "1"
         except FileNotFoundError:
             return False
 
@@ -82,17 +84,17 @@ class Scripts(unittest.TestCase):
 
         code, out, err = self.start()
         self.assertEqual(code, 1)
-        self.assertIn("already runs", err)
+        self.assertIn("is already running", err)
         code, out, err = self.script(
             "start_cluster.sh", "--port", self.port, "--dir", os.path.join(self.folder.name, "other")
         )
         self.assertEqual(code, 1)
-        self.assertIn(f"occupied by raftkv-server (pid {self.pids()[0]})", err)
+        self.assertIn(f"already in use by raftkv-server (pid {self.pids()[0]})", err)
 
         pids = self.pids()
         code, out, err = self.stop()
         self.assertEqual((code, err), (0, ""), out)
-        self.assertIn("Stopped 5 node(s)", out)
+        self.assertIn("Stopped 5 nodes", out)
         for pid in pids:
             self.assertFalse(self.runs(pid))
         self.assertEqual(self.pids(), [])
@@ -102,18 +104,22 @@ class Scripts(unittest.TestCase):
         get = subprocess.run([CLI, "get", "--nodes", nodes, "--key", "x"], capture_output=True, text=True, timeout=20)
         self.assertEqual(get.stdout.strip(), "42")
         self.assertEqual(self.stop()[0], 0)
-        self.assertIn("No cluster runs", self.stop()[1])
+        self.assertIn("No cluster is running", self.stop()[1])
 
     def test_each_node_has_a_standalone_port_unless_it_is_in_use(self):
         single = self.port + SINGLE_OFFSET
         with socket.create_server((HOST, single + 1)):
             code, out, err = self.start("--nodes", 3, "--standalone", single)
         self.assertEqual((code, err), (0, ""), out)
-        self.assertIn(f"Port {single + 1} is in use: node 2 does without", out)
-        self.assertIn(f"redis-cli -p {single} talks to it", out)
+        self.assertIn(f"Port {single + 1} is in use; starting node 2 without it", out)
+        self.assertIn(f"Connect with redis-cli -p {single}\n", out)
         for port in (single, single + 2):
             with Connection((HOST, port)) as client:
                 self.assertEqual(client.call("INCR", "one"), 1 if port == single else 2)
+        last = self.pids()[-1]
+        os.kill(last, signal.SIGKILL)
+        until(lambda: not self.runs(last), 10, "node 3 has ended")
+        self.assertIn(f"Connect with redis-cli -p {single}\n", self.start("--standalone", single)[1])
 
     def test_shards_start_grow_and_keep_their_data(self):
         def cli(*words):
@@ -129,11 +135,14 @@ class Scripts(unittest.TestCase):
         self.assertIn(f"redis-cli -c -p {self.port} --tls", out)
         spread = [(8192, f"{HOST}:{self.port}"), (8192, f"{HOST}:{self.port + 11}")]
         until(lambda: shards() == spread, 60, "shard k is led by its node k", pause=0.2)
-        self.assertIn("already runs", self.start()[2])
+        with open(os.path.join(self.dir, "addresses")) as addresses:
+            self.assertIn(f"{HOST}:{self.port},", addresses.read())
+        self.assertIn("several shards", self.script("demo.sh", "--dir", self.dir)[2])
+        self.assertIn("is already running", self.start()[2])
         self.assertIn("shards remove", self.start("--shards", 1)[2])
         code, out, err = self.start("--shards", 3, "--standalone", 0)
         self.assertEqual((code, err), (0, ""), out)
-        self.assertEqual(self.stop()[1].count("Stopped 2 node(s)"), 3)
+        self.assertEqual(self.stop()[1].count("Stopped 2 nodes"), 3)
         code, out, err = self.start("--standalone", 0, "--tls")
         self.assertEqual((code, err), (0, ""), out)
         self.assertEqual([slots for slots, _ in shards()], [8192, 8192, 0])
@@ -180,13 +189,13 @@ class Scripts(unittest.TestCase):
         with Connection((HOST, self.port)) as connection:
             self.assertEqual(connection.call("CONFIG", "GET", "maxclients"), [b"maxclients", b"123"])
         self.assertEqual(self.stop()[0], 0)
-        self.assertIn("left out now: --maxclients=123", self.start()[1])
+        self.assertIn("no longer set: --maxclients=123", self.start()[1])
 
     def test_the_log_of_a_node_that_exits_at_start_is_shown(self):
         code, out, err = self.start("--nodes", 3, "--", "--no_such_flag")
         self.assertEqual(code, 1)
         self.assertIn("no_such_flag", err)
-        self.assertIn("ended at start", err)
+        self.assertIn("exited during startup", err)
         self.assertFalse([name for name in os.listdir(self.dir) if name.startswith("n")], "nodes that never were")
 
     def test_wrong_arguments_are_refused_before_anything_happens(self):
@@ -204,7 +213,7 @@ class Scripts(unittest.TestCase):
                 file.write(f"{stranger.pid}\n")
             code, out, err = self.stop()
             self.assertEqual((code, err), (0, ""), out)
-            self.assertIn("Stopped 1 node(s)", out)
+            self.assertIn("Stopped 1 node in", out)
             self.assertIsNone(stranger.poll(), "a process that is no raftkv-server was ended")
             stranger.kill()
         self.assertFalse(self.runs(own))
@@ -215,7 +224,7 @@ class Scripts(unittest.TestCase):
         os.chmod(self.folder.name, 0o755)
         code, out, err = self.script("stop_cluster.sh", "--dir", self.dir, user="nobody")
         self.assertEqual(code, 1, err)
-        self.assertIn(f"n1 (pid {self.pids()[0]}) belongs to the user root, who can stop it.", out)
+        self.assertIn(f"Could not stop n1 (pid {self.pids()[0]}): the process belongs to user root.", out)
         self.assertTrue(self.runs(self.pids()[0]))
 
     def test_peers_do_not_use_ephemeral_ports(self):
@@ -230,10 +239,10 @@ class Scripts(unittest.TestCase):
         own = self.pids()[0]
         code, out, err = self.script("start_cluster.sh", "--nodes", 2, "--port", self.port + 2, "--dir", self.dir)
         self.assertEqual((code, out), (1, ""))
-        self.assertIn("holds the data of another cluster, of 1 node(s)", err)
+        self.assertIn("contains a different cluster (1 node,", err)
         link = os.path.join(self.folder.name, "link")
         os.symlink(self.dir, link)
-        self.assertIn("Stopped 1 node(s)", self.script("stop_cluster.sh", "--dir", link)[1])
+        self.assertIn("Stopped 1 node in", self.script("stop_cluster.sh", "--dir", link)[1])
         self.assertFalse(self.runs(own))
 
     def test_start_restarts_only_the_nodes_that_are_down(self):
@@ -243,7 +252,7 @@ class Scripts(unittest.TestCase):
         until(lambda: not self.runs(two), 10, "node 2 has ended")
         code, out, err = self.script("start_cluster.sh", "--dir", self.dir)
         self.assertEqual((code, err), (0, ""), out)
-        self.assertIn("Starting 1 node(s)", out)
+        self.assertIn("Starting 1 node in", out)
         self.assertIn("3 of 3 members up", out)
         self.assertTrue(self.runs(one) and self.runs(three))
         with Connection((HOST, self.port + 1)) as connection:
@@ -254,12 +263,12 @@ class Scripts(unittest.TestCase):
         nodes = f"{HOST}:{self.port}"
         with Connection((HOST, self.port)) as connection:
             info = connection.call("INFO", "raft").decode()
-        cluster_id = re.search(r"raft_cluster_id:(\w+)", info)[1]
+        shard_id = re.search(r"raft_shard_id:(\w+)", info)[1]
         # Adds a node by hand, with relative paths.
         home = os.path.join(self.dir, "n6")
         os.mkdir(home)
         by_hand = subprocess.Popen(
-            [SERVER, "--join", "--node_id", "6", "--listen", f"{HOST}:{self.port + 4}", "--cluster_id", cluster_id,
+            [SERVER, "--join", "--node_id", "6", "--listen", f"{HOST}:{self.port + 4}", "--shard_id", shard_id,
              "--cluster_secret_file", "../cluster.secret", "--data_dir", "data"],
             cwd=home, stderr=subprocess.DEVNULL, preexec_fn=die_with_parent,
         )  # fmt: skip
@@ -271,7 +280,7 @@ class Scripts(unittest.TestCase):
         )  # fmt: skip
         self.assertEqual(replace.returncode, 0, replace)
         code, out, err = self.stop()
-        self.assertIn("Stopped 4 node(s)", out, err)
+        self.assertIn("Stopped 4 nodes", out, err)
         self.assertEqual(by_hand.wait(timeout=10), 0)
         for known in (True, False):
             if not known:  # as after a power failure
@@ -281,7 +290,7 @@ class Scripts(unittest.TestCase):
             self.assertEqual((code, err), (0, ""), out)
             self.assertIn("3 of 3 members up", out)
             self.assertIn(f"n6    {HOST}:{self.port + 4}", out)
-            self.assertEqual("Node 3 is not a member any more" in out, not known, out)
+            self.assertEqual("Node 3 is no longer a cluster member" in out, not known, out)
             self.assertEqual(len(self.pids()), 3)
 
     def test_the_demo_shows_a_cluster_and_cleans_up(self):
@@ -294,7 +303,7 @@ class Scripts(unittest.TestCase):
     def test_the_demo_passes_flags_on_and_its_snapshots_are_the_same_everywhere(self):
         code, out, err = self.script("demo.sh", "--port", self.port, "--dir", self.dir, "--", "--snapshot_entries=30")
         self.assertEqual((code, err), (0, ""), out)
-        state = out[out.index("The same state on every node:") :].splitlines()
+        state = out[out.index("Every node has the same state:") :].splitlines()
         self.assertEqual(state.count("snapshot_index: 30"), 5, out)
         self.assertEqual(len({line for line in state if line.startswith("applied_index: ")}), 1, out)
         self.assertEqual(self.pids(), [])
@@ -303,7 +312,7 @@ class Scripts(unittest.TestCase):
         self.assertEqual(self.start("--nodes", 1)[0], 0)
         code, out, err = self.script("demo.sh", "--dir", self.dir, "--", "--snapshot_entries=30")
         self.assertEqual(code, 1)
-        self.assertIn("with flags of its own", err)
+        self.assertIn("cannot apply server flags", err)
         self.assertEqual(self.stop()[0], 0)
 
     def test_the_demo_uses_a_cluster_that_runs(self):
@@ -322,15 +331,13 @@ class Scripts(unittest.TestCase):
 
 
 class CommandLineClient(unittest.TestCase):
-    def test_it_writes_reads_counts_and_deletes_through_any_node(self):
+    def test_it_writes_and_reads_through_any_node(self):
         with Cluster(3) as cluster:
             put = cluster.run_cli("put", "--key", "user:1", "--value", "active")
             self.assertEqual(put.returncode, 0, put)
             self.assertEqual(cluster.run_cli("get", "--key", "user:1").stdout.strip(), "active")
-            self.assertIn("2", cluster.run_cli("incr", "--key", "n").stdout + cluster.run_cli("incr", "--key", "n").stdout)
-            self.assertEqual(cluster.run_cli("del", "--key", "user:1").returncode, 0)
-            self.assertNotIn("active", cluster.run_cli("get", "--key", "user:1").stdout)
-            self.assertEqual(cluster.call("GET", "n"), b"2")
+            self.assertEqual(cluster.call("DEL", "user:1"), 1)
+            self.assertEqual(cluster.run_cli("get", "--key", "user:1").stdout, "(nil)\n")
 
     def test_its_status_is_a_table_and_json(self):
         with Cluster(3) as cluster:

@@ -12,7 +12,7 @@ import unittest
 from tests.chaos.chaos_cluster import Proxy
 from tests.harness.cluster import HOST, SERVER, Node, main, until
 from tests.harness.pages import blocks_of, commands_in, filled
-from tests.harness.shards import Deployment
+from tests.harness.shards import ShardedCluster
 from tests.harness.wire import Connection, ConnectionLost
 from tests.integration.operations import recovery_pages_test
 
@@ -41,7 +41,7 @@ class Regions(recovery_pages_test.Site):
         self.set_links([node], delay_ms=ROUND_TRIP_MS)
         self.configure(name, node)
         own = {"10.1.0.4": name, "node_id = 4": f"node_id = {node_id}", "--id 4": f"--id {node_id}"}
-        settings = re.sub(r"\b[0-9a-f]{40}\b", self.cluster.cluster_id(), filled(settings, own))
+        settings = filled(settings, own).replace("SHARD_ID", self.cluster.shard_id())
         self.set(node, filled(settings, self.examples(node)), without=["cluster"])
         self.cluster.nodes.append(node)
         self.shell(node, "systemctl start raftkv")
@@ -154,39 +154,39 @@ class FailedSwitch(unittest.TestCase):
 class StandbyOfShards(unittest.TestCase):
     def lose_the_region(self, second_learner_sees_the_move):
         """Moves slots from shard 1 to shard 2, and forces the learner of each. Returns the result of shards create."""
-        self.deployment = deployment = self.enterContext(Deployment(2, nodes=1, spare=1))
-        learners = {number: cluster.new_node(2) for number, cluster in deployment.shards.items()}
+        self.sharded = sharded = self.enterContext(ShardedCluster(2, nodes=1, spare=1))
+        learners = {number: cluster.new_node(2) for number, cluster in sharded.shards.items()}
         for number, node in learners.items():
             where = f"--client={HOST}:{node.port}", f"--peer={HOST}:{node.peer_port}"
-            added = deployment.run_cli("members", "add", f"--shard={number}", "--id=2", *where, "--no_promote")
+            added = sharded.run_cli("members", "add", f"--shard={number}", "--id=2", *where, "--no_promote")
             self.assertEqual(added.returncode, 0, added)
-        self.assertEqual(deployment.call("SET", "b", "moved"), "OK")  # slot 3300
-        deployment.shards[2].wait_caught_up(learners[2])
+        self.assertEqual(sharded.call("SET", "b", "moved"), "OK")  # slot 3300
+        sharded.shards[2].wait_caught_up(learners[2])
         if not second_learner_sees_the_move:
             learners[2].kill()
-        deployment.change("move", "3300", "--to", 2)
+        sharded.change("move", "3300", "--to", 2)
         for number, node in learners.items():
             if node.alive():
-                deployment.shards[number].wait_caught_up(node)
-        for node in deployment.nodes:
+                sharded.shards[number].wait_caught_up(node)
+        for node in sharded.nodes:
             if node.alive():
                 node.kill()
         for node in learners.values():
             force = [SERVER, "--force_new_cluster", "--yes_i_accept_data_loss", *node.arguments()[1:]]
             report = subprocess.run(force, check=True, capture_output=True, text=True).stdout
-            node.cluster.known_cluster_id = re.search(r"new cluster id +(\w+)", report)[1]
+            node.cluster.known_shard_id = re.search(r"new shard ID +(\w+)", report)[1]
             node.cluster.nodes = [node.start()]
-        return deployment.run_cli("shards", "create", *map(deployment.address_of, deployment.shards))
+        return sharded.run_cli("shards", "create", *map(sharded.address_of, sharded.shards))
 
-    def test_forced_learners_become_a_deployment_again(self):
+    def test_forced_learners_become_a_cluster_again(self):
         created = self.lose_the_region(second_learner_sees_the_move=True)
         self.assertEqual(created.returncode, 0, created)
-        self.assertEqual(self.deployment.call("GET", "b"), b"moved")
+        self.assertEqual(self.sharded.call("GET", "b"), b"moved")
 
     def test_slots_that_a_learner_has_missed_are_named(self):
         created = self.lose_the_region(second_learner_sees_the_move=False)
         self.assertNotEqual(created.returncode, 0, created)
-        self.assertIn("none of these shards has the slots 3300", " ".join(created.stderr.split()))
+        self.assertIn("none of these shards owns slots 3300", " ".join(created.stderr.split()))
 
 
 if __name__ == "__main__":

@@ -18,7 +18,7 @@ from tests.harness.cluster import BUILD_DIR, CLI, HOST, ROOT, TIME_FACTOR, Clust
 from selenium import webdriver
 from selenium.webdriver.chrome.service import Service
 from selenium.webdriver.common.by import By
-from tests.harness.shards import Deployment
+from tests.harness.shards import ShardedCluster
 from tests.harness.wire import ConnectionLost, ErrorReply
 
 DOCS = os.path.join(ROOT, "docs", "pictures")
@@ -221,7 +221,7 @@ class Page(PageTestCase):
         self.addCleanup(traffic.stop)
         opened = self.open(watched)
         self.await_sentence(
-            "good", "All is well", f"n{leader.id} leads", "3 of 3", "One may be taken down", since=opened
+            "good", "All is well", f"n{leader.id} is the leader", "3 of 3", "One node can be stopped safely", since=opened
         )
         if self.FOR_DOCS:
             self.fill_charts_under_load()
@@ -235,22 +235,22 @@ class Page(PageTestCase):
         leader.kill()
         self.await_sentence(
             "warning",
-            f"n{leader.id} has not answered",
-            "2 of 3 nodes answer",
-            "No other node may be taken down",
+            f"n{leader.id} has not responded",
+            "2 of 3 nodes are reachable",
+            "Do not stop another node",
             since=killed,
         )
-        self.assertIn("silent for", self.texts("#members tr")[0])
+        self.assertIn("unresponsive for", self.texts("#members tr")[0])
         # A slow sync may be a newer event.
-        elections = [text for text in self.texts("#events li") if "leads in term" in text]
-        self.assertNotRegex(elections[0], rf"n{leader.id}\b.* leads in term")
+        elections = [text for text in self.texts("#events li") if "is the leader in term" in text]
+        self.assertNotRegex(elections[0], rf"n{leader.id}\b.* is the leader in term")
         self.picture("one-missing")
         self.picture("one-missing-phone-dark", PHONE, "dark")
 
         # The connections of a paused node stay open, so only its silence shows the failure.
         paused = self.now()
         other.pause()
-        self.await_sentence("error", "No quorum", "Nothing can be read or written", since=paused)
+        self.await_sentence("error", "No quorum", "cannot serve reads or writes", since=paused)
         self.picture("no-quorum")
         self.picture("no-quorum-phone", PHONE)
 
@@ -310,7 +310,7 @@ class Page(PageTestCase):
             return changes(history, (second) => second, 600).map((part) => part.textContent).filter(Boolean);
             """
         )
-        self.assertEqual(names, ["n1 leads"])
+        self.assertEqual(names, ["n1 elected"])
 
     def test_older_events_are_shown_on_request(self):
         self.await_sentence("good", "All is well", since=self.open(self.cluster.nodes[0]))
@@ -348,7 +348,7 @@ class Page(PageTestCase):
             gone = self.now()
             go()
             try:
-                self.await_sentence("error", f"n{node.id} has not answered for", since=gone)
+                self.await_sentence("error", f"n{node.id} has not responded for", since=gone)
                 self.assertEqual(len(self.texts("#advice a")), 2, "the pages of the others")
             finally:
                 come_back()
@@ -362,15 +362,15 @@ class PageWithShards(PageTestCase):
     def test_it_lists_the_shards_only_if_there_are_several(self):
         self.await_sentence("good", "All is well", since=self.open(self.cluster.nodes[0]))
         self.assertNotIn("shard", self.browser.find_element(By.TAG_NAME, "body").text.lower())
-        with Deployment(3, flags=self.FLAGS) as deployment:
-            self.open(deployment.shards[2].followers()[0])
+        with ShardedCluster(3, flags=self.FLAGS) as sharded:
+            self.open(sharded.shards[2].followers()[0])
             until(lambda: len(self.texts("#shards li")) == 3, 10, "all shards are listed")
             self.assertEqual(self.texts("#cluster"), ["cluster orders, shard 2"])
             self.assertEqual(self.texts("#shards .slots")[0], "5,461 slots 0-5460")
-            for node in deployment.shards[3].nodes:
+            for node in sharded.shards[3].nodes:
                 node.kill()
             until(lambda: self.texts("#shards .silent .name") == ["shard 3"], 30, "the silent shard is marked")
-            self.assertIn("Shard 3 has not answered", self.texts("#what")[0])
+            self.assertIn("Shard 3 has not responded", self.texts("#what")[0])
             self.picture("shards")
             self.picture("shards-phone", PHONE, "dark")
             self.browser.execute_script("document.querySelector('#shards a').click()")
@@ -385,7 +385,7 @@ class PageWithPassword(PageTestCase):
         self.await_sentence("good", "All is well", since=self.open(node, "default:old@"))
         self.addCleanup(self.change_password, node, "old")
         self.change_password(node, "new")
-        self.await_sentence("error", f"n{node.id} refuses to answer this page")
+        self.await_sentence("error", f"n{node.id} denied access to this page")
 
     def change_password(self, node, password):
         self.cluster.write_passwords(password)

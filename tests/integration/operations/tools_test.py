@@ -49,14 +49,14 @@ class Tools(ClusterTestCase):
     def test_import_overwrites_only_with_replace(self):
         self.start_source().call("RPUSH", "k", "theirs")
         self.ours.call("SET", "k", "ours")
-        self.imports(1, "were left alone ('k')")
+        self.imports(1, "already in the cluster with a different value ('k')")
         self.assertEqual(self.ours.call("GET", "k"), b"ours")
         self.imports(0, "imported=1", "--replace")
         self.assertEqual(self.ours.call("LPOP", "k"), b"theirs")
 
     def test_import_names_a_key_that_is_too_large_and_brings_the_others(self):
         self.start_source().pipeline([("RPUSH", "large", bytes(9_000_000)), *[("SET", n, n) for n in range(50)]])
-        self.imports(1, "The first is 'large'", "--pipeline", "1")
+        self.imports(1, "First rejected key: 'large'", "--pipeline", "1")
         self.assertEqual(self.ours.call("DBSIZE"), 50)
 
     def test_import_fails_if_the_cluster_evicts_keys(self):
@@ -64,7 +64,7 @@ class Tools(ClusterTestCase):
         for name, value, usual in (("maxmemory", 2_000_000, 0), ("maxmemory-policy", "allkeys-lru", "noeviction")):
             self.ours.call("CONFIG", "SET", name, value)
             self.addCleanup(self.ours.call, "CONFIG", "SET", name, usual)
-        self.imports(1, "has evicted")
+        self.imports(1, "the cluster evicted")
 
     def bench(self, *flags):
         result = self.cluster.run_cli("bench", "--n", "200", "--pipeline", "100", "--json", *flags)

@@ -75,11 +75,11 @@ class Watch(ClusterTestCase):
 
     def test_the_picture_follows_the_cluster_and_the_size_of_the_terminal(self):
         terminal = self.watch()
-        until(lambda: terminal.shows("3 of 3 nodes answer"), 15, "all are there")
+        until(lambda: terminal.shows("3 of 3 nodes are reachable"), 15, "all are there")
         lost = self.cluster.followers()[-1]
         until(lambda: terminal.shows(f"{lost.host}:{lost.port}"), 10, "a row for each")
         lost.kill()
-        until(lambda: terminal.shows(f"n{lost.id} has not answered"), 15, "one is missed")
+        until(lambda: terminal.shows(f"n{lost.id} has not responded"), 15, "one is missed")
         terminal.resize(50, 12)
         terminal.process.send_signal(signal.SIGWINCH)
         until(lambda: terminal.lines() and max(map(len, terminal.lines())) <= 50, 5, "it fits")
@@ -103,7 +103,7 @@ class Watch(ClusterTestCase):
             sentences = 0
             for line in process.stdout:
                 self.assertNotIn("\x1b", line)
-                sentences += "nodes answer" in line
+                sentences += "nodes are reachable" in line
                 if sentences == 2:
                     break
             process.kill()

@@ -10,7 +10,7 @@ from tests.compat.apps import apps
 from tests.harness.cluster import TIME_FACTOR, die_with_parent, main, until
 from tests.harness.node_clients import install_newest_node_clients, install_node_packages
 from tests.harness.redis_py import install_newest_redis_py
-from tests.harness.shards import Deployment
+from tests.harness.shards import ShardedCluster
 
 
 @unittest.skipUnless(shutil.which("micromamba"), "micromamba installs the newest redis-py from conda-forge")
@@ -20,8 +20,8 @@ class Resharding(unittest.TestCase):
         commands = {name: ["node", f"{clients}/resharding.js", name] for name in ("ioredis", "node-redis", "valkey-glide")}
         commands["bullmq"] = ["node", f"{applications}/bullmq_cluster.js"]
         commands["redis-py"] = [install_newest_redis_py(), os.path.join(os.path.dirname(__file__), "counting_with_redis_py.py")]
-        self.deployment = self.enterContext(Deployment(1))
-        self.port = str(self.deployment.nodes[0].port)
+        self.sharded = self.enterContext(ShardedCluster(1))
+        self.port = str(self.sharded.nodes[0].port)
         self.programs = {}
         for name, command in commands.items():
             self.programs[name] = self.enterContext(subprocess.Popen([*command, self.port], stdin=subprocess.PIPE, preexec_fn=die_with_parent))
@@ -29,7 +29,7 @@ class Resharding(unittest.TestCase):
 
     def rounds(self, name):
         self.assertIsNone(self.programs[name].poll(), f"{name} has failed")
-        return int(self.deployment.call("GET", f"rounds:{name}") or 0)
+        return int(self.sharded.call("GET", f"rounds:{name}") or 0)
 
     def await_rounds(self):
         """Each program uses each of its keys again."""
@@ -46,16 +46,16 @@ class Resharding(unittest.TestCase):
     def test_from_one_shard_to_four_to_two(self):
         self.await_rounds()
         for number in (2, 3, 4):
-            self.deployment.add(number)
-        self.deployment.change("rebalance")
+            self.sharded.add(number)
+        self.sharded.change("rebalance")
         self.await_rounds()
         self.check_redis_benchmark()
         for number in (4, 3):
-            self.assertTrue(self.deployment.shards[number].call("KEYS", "{queue*"), "the shard has a queue of BullMQ")
-            self.deployment.change("remove", number)
+            self.assertTrue(self.sharded.shards[number].call("KEYS", "{queue*"), "the shard has a queue of BullMQ")
+            self.sharded.change("remove", number)
             self.await_rounds()
         for number in (4, 3):
-            for node in self.deployment.shards[number].nodes:
+            for node in self.sharded.shards[number].nodes:
                 node.terminate()
         self.await_rounds()
         for program in self.programs.values():

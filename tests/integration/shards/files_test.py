@@ -16,7 +16,7 @@ import unittest
 import unittest.mock
 
 from tests.harness.cluster import BUILD_DIR, CLI, SERVER, Cluster, die_with_parent, main, until
-from tests.harness.shards import Deployment, shard_state
+from tests.harness.shards import ShardedCluster, shard_state
 from tests.harness.wire import ErrorReply
 
 LIBRARY = "#!lua name=greetings\nredis.register_function('greet', function() return 'hello' end)"
@@ -26,10 +26,10 @@ def offline(*args):
     return subprocess.run([CLI, *map(str, args)], capture_output=True, text=True)
 
 
-def contents(deployment):
+def contents(sharded):
     """All keys with their values. Fails if a shard has a key that it does not show."""
     found = {}
-    for shard in deployment.shards.values():
+    for shard in sharded.shards.values():
         with shard.wait_leader().connect() as connection:
             keys = connection.call("KEYS", "*")
             assert connection.call("DBSIZE") == len(keys), "there are hidden keys"
@@ -45,18 +45,18 @@ class FilesTestCase(unittest.TestCase):
         self.data = {}
 
     def start(self, shards, **options):
-        self.deployment = self.enterContext(Deployment(shards, nodes=1, **options))
-        self.shards = self.deployment.shards
+        self.sharded = self.enterContext(ShardedCluster(shards, nodes=1, **options))
+        self.shards = self.sharded.shards
         self.write({b"key:%d" % i: b"first" for i in range(100)})
 
     def write(self, values):
         for key, value in values.items():
-            reply = self.deployment.call(*(("DEL", key) if value is None else ("SET", key, value)))
+            reply = self.sharded.call(*(("DEL", key) if value is None else ("SET", key, value)))
             self.assertNotIsInstance(reply, ErrorReply)
         self.data = {key: value for key, value in {**self.data, **values}.items() if value is not None}
 
-    def cli(self, *args, deployment=None):
-        done = (deployment or self.deployment).run_cli(*args, "--json", "--timeout_ms=30000")
+    def cli(self, *args, sharded=None):
+        done = (sharded or self.sharded).run_cli(*args, "--json", "--timeout_ms=30000")
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
         return json.loads(done.stdout)
 
@@ -69,20 +69,20 @@ class FilesTestCase(unittest.TestCase):
         return self.files(name)
 
     def imported(self, files, shards=1):
-        with Deployment(shards, nodes=1) as target:
-            self.cli("import", *files, deployment=target)
+        with ShardedCluster(shards, nodes=1) as target:
+            self.cli("import", *files, sharded=target)
             return contents(target)
 
     @contextlib.contextmanager
     def founded_with(self, files):
-        with Deployment(0, nodes=1) as target:
+        with ShardedCluster(0, nodes=1) as target:
             for file in files:
                 target.start_shard(int(re.search(r"shard-(\d+)", file)[1]), [f"--import_rdb={file}"])
             target.create()
             yield target
 
     def follow(self):
-        command = [CLI, "backup", "--follow", "--interval=1s", "--to", self.archive, "--nodes", self.deployment.address_of(1)]
+        command = [CLI, "backup", "--follow", "--interval=1s", "--to", self.archive, "--nodes", self.sharded.address_of(1)]
         process = self.enterContext(subprocess.Popen(command, stderr=subprocess.DEVNULL, preexec_fn=die_with_parent))
         self.addCleanup(process.kill)
         return process
@@ -110,20 +110,20 @@ class FixedSlots(FilesTestCase):
         files = self.files("dump")
         self.assertEqual([os.path.basename(file) for file in files], ["dump.shard-1.rdb", "dump.shard-2.rdb"])
         self.assertEqual(sum(one["keys"] for one in exported), len(self.data))
-        self.assertIn("is there already", self.deployment.run_cli("export", "--out", f"{self.folder}/dump.rdb").stderr)
-        with Deployment(3, nodes=1) as target:
-            self.assertIn("both of shard 1", target.run_cli("import", files[0], files[0]).stderr)
-            self.assertEqual(self.cli("import", *files, deployment=target)["libraries"], 1)
+        self.assertIn("already exists", self.sharded.run_cli("export", "--out", f"{self.folder}/dump.rdb").stderr)
+        with ShardedCluster(3, nodes=1) as target:
+            self.assertIn("both belong to shard 1", target.run_cli("import", files[0], files[0]).stderr)
+            self.assertEqual(self.cli("import", *files, sharded=target)["libraries"], 1)
             self.assertEqual(contents(target), self.data)
 
     def test_an_export_names_the_files_of_another_number_of_shards(self):
         self.start(1)
         export = ("export", "--replace", "--out", f"{self.folder}/dump.rdb")
-        self.assertEqual(self.deployment.run_cli(*export).stderr, "")
-        self.deployment.add(2)
-        self.assertIn("dump.rdb is older", self.deployment.run_cli(*export).stderr)
-        self.deployment.change("remove", 2)
-        self.assertIn("dump.shard-2.rdb is older", self.deployment.run_cli(*export).stderr)
+        self.assertEqual(self.sharded.run_cli(*export).stderr, "")
+        self.sharded.add(2)
+        self.assertIn("dump.rdb is an older file", self.sharded.run_cli(*export).stderr)
+        self.sharded.change("remove", 2)
+        self.assertIn("dump.shard-2.rdb is an older file", self.sharded.run_cli(*export).stderr)
 
     def test_an_import_of_a_large_value_waits_as_long_as_its_patience(self):
         self.start(1)
@@ -141,26 +141,26 @@ class FixedSlots(FilesTestCase):
         process = self.shards[1].nodes[0].process
         process.send_signal(signal.SIGSTOP)
         threading.Timer(1.5, process.send_signal, [signal.SIGCONT]).start()  # just after the question for other shards has timed out
-        done = self.deployment.run_cli("export", "--out", f"{self.folder}/dump.rdb")
+        done = self.sharded.run_cli("export", "--out", f"{self.folder}/dump.rdb")
         self.assertEqual(done.returncode == 0, len(self.files("dump")) == 2, done.stderr)
 
-    def test_a_restored_shard_serves_nothing_also_with_its_old_cluster_id(self):
+    def test_a_restored_shard_serves_nothing_also_with_its_old_shard_id(self):
         old_id = "ab" * 20
-        with Deployment(0, nodes=1) as old:
-            old.start_shard(1, [f"--cluster_id={old_id}"])
+        with ShardedCluster(0, nodes=1) as old:
+            old.start_shard(1, [f"--shard_id={old_id}"])
             old.start_shard(2)
             old.create()
             key = old.key_of(1)
-            self.cli("export", "--shard=1", "--out", f"{self.folder}/one.rdb", deployment=old)
+            self.cli("export", "--shard=1", "--out", f"{self.folder}/one.rdb", sharded=old)
             node = old.shards[1].nodes[0]
             node.terminate()
             force = [SERVER, "--force_new_cluster", "--yes_i_accept_data_loss", *node.arguments()[1:]]
             subprocess.run(force, check=True, capture_output=True)
             self.assertNotEqual(subprocess.run(node.arguments(), capture_output=True, timeout=60).returncode, 0)
-            old.shards[1].flags.remove(f"--cluster_id={old_id}")
+            old.shards[1].flags.remove(f"--shard_id={old_id}")
             node.start()
             self.assertEqual(shard_state(old.shards[1])["phase"], "detached")
-        restored = Cluster(1, [f"--cluster_id={old_id}", f"--import_rdb={self.folder}/one.rdb"])
+        restored = Cluster(1, [f"--shard_id={old_id}", f"--import_rdb={self.folder}/one.rdb"])
         restored.probe = ("RAFT.SHARD", "STATE")
         with restored:
             self.assertEqual(restored.nodes[0].call("SET", key, "v").code, "CLUSTERDOWN")
@@ -172,7 +172,7 @@ class FixedSlots(FilesTestCase):
         node.kill()
         shutil.rmtree(node.data_dir)
         done = subprocess.run([*node.arguments(), f"--import_rdb={self.files('dump')[1]}"], capture_output=True, text=True, timeout=60)
-        self.assertIn("has the data of shard 2, but this node is of shard 1", done.stderr)
+        self.assertIn("contains the data of shard 2, but this node belongs to shard 1", done.stderr)
 
     def test_list_shows_the_times_that_all_shards_have_and_a_refused_time_leads_to_them(self):
         self.start(2)
@@ -208,21 +208,24 @@ class FixedSlots(FilesTestCase):
     def test_a_restore_downloads_no_file_twice_and_only_the_snapshots_that_it_loads(self):
         with Cluster(1) as earlier:
             earlier.call("SET", "large", os.urandom(1 << 20))
-            self.cli("backup", "--to", self.archive, deployment=earlier)
+            self.cli("backup", "--to", self.archive, sharded=earlier)
         self.start(2)
-        self.write({self.deployment.key_of(number, "large").encode(): os.urandom(1 << 20) for number in (1, 2)})
-        self.deployment.add(3)
+        self.write({self.sharded.key_of(number, "large").encode(): os.urandom(1 << 20) for number in (1, 2)})
+        self.sharded.add(3)
         self.cli("backup", "--to", self.archive)
-        self.deployment.change("remove", 3)
+        self.sharded.change("remove", 3)
         newest = self.cli("backup", "--to", self.archive)["shards"]
         first, second = (glob.glob(f"{one['archive']}/snapshot-{one['snapshot_index']}-*")[0] for one in newest)
-        deployment = "--deployment=" + self.cli("backup", "list", self.archive)["deployment"]
+        cluster_id = self.cli("backup", "list", self.archive)["cluster_id"]
+        self.assertIn(f"cluster ID  {cluster_id}\n", offline("backup", "list", self.archive).stdout)
+        self.assertEqual(offline("restore", self.archive, "--out", f"{self.folder}/no.rdb").stderr.count(f"--cluster_id {cluster_id}"), 1)
+        sharded = f"--cluster_id={cluster_id}"
         for name, flags, snapshots in (
             ("all", (), [first, second]),
             ("slots", ("--shard=2", "--slots=8192-16383"), [second]),
             ("one", ("--shard=2",), [second]),
         ):
-            downloads = self.downloads_of_restore(name, deployment, *flags)
+            downloads = self.downloads_of_restore(name, sharded, *flags)
             self.assertCountEqual([path for path in downloads if path.endswith(".rdb")], snapshots)
             self.assertCountEqual(downloads, set(downloads))
         self.assertEqual([path for path in downloads if path.startswith(newest[0]["archive"])], [], "the log of another shard")
@@ -231,7 +234,7 @@ class FixedSlots(FilesTestCase):
     def test_a_damaged_shard_record_makes_a_restore_use_the_older_snapshot(self):
         self.start(2)
         self.cli("backup", "--to", self.archive)
-        self.write({self.deployment.key_of(2, "later").encode(): b"1"})
+        self.write({self.sharded.key_of(2, "later").encode(): b"1"})
         archiver = self.cli("backup", "--to", self.archive)["shards"][1]
         (path,) = glob.glob(f"{archiver['archive']}/snapshot-{archiver['snapshot_index']}-*")
         with open(path, "rb") as file:
@@ -241,6 +244,13 @@ class FixedSlots(FilesTestCase):
             file.write(intact[:at] + b"3" + intact[at + 1 :])
         self.restore("all")
         self.assertEqual(self.imported(self.files("all")), self.data)
+
+    def test_a_backup_can_be_ended_although_a_new_shard_has_no_record_of_it(self):
+        self.start(2)
+        self.cli("backup", "--to", self.archive)
+        self.sharded.add(3)
+        self.assertEqual(len(self.cli("backup", "end", self.archive)["shards"]), 3)
+        self.assertEqual(self.sharded.run_cli("backup", "end", self.archive).returncode, 1)
 
     def test_a_backup_restores_all_shards_and_misses_none_silently(self):
         self.start(2)
@@ -254,15 +264,17 @@ class FixedSlots(FilesTestCase):
         self.assertEqual(len(self.cli("backup", "expect", self.archive)["shards"]), 2)
         os.rename(archives[1], f"{self.folder}/lost")
         self.assertIn("the other shards are missing", offline("restore", self.archive, "--out", f"{self.folder}/no.rdb").stderr)
-        self.assertIn("shard     2\nproblem   it has no archive", offline("backup", "list", self.archive).stdout)
+        listed = offline("backup", "list", self.archive).stdout
+        self.assertIn("shard     2\nproblem   the shard has no archive", listed)
+        self.assertIn("common    none (shard 2 has no usable archive)", listed)
         self.assertEqual(offline("backup", "list", archives[0]).returncode, 0)
         self.assertEqual(offline("restore", archives[0] + "/", "--out", f"{self.folder}/first.rdb").returncode, 0)
         os.rename(f"{self.folder}/lost", archives[1])
-        self.deployment.add(3)
+        self.sharded.add(3)
         self.cli("backup", "--to", self.archive)
         os.rename(archives[1], f"{self.folder}/lost")
         self.assertEqual(offline("backup", "list", self.archive).returncode, 1)
-        self.assertIn("shard 2 has 8192 slots, and is missing", offline("restore", self.archive, "--out", f"{self.folder}/no.rdb").stderr)
+        self.assertIn("shard 2, which owns 8192 slots, is missing", offline("restore", self.archive, "--out", f"{self.folder}/no.rdb").stderr)
         self.assertEqual(self.files("no"), [])
 
 
@@ -286,25 +298,25 @@ class RecoveredShards(FilesTestCase):
         shutil.rmtree(first.nodes[0].data_dir)
         first.start()
         until(lambda: shard_state(first)["phase"] == "waiting", 10, "shard 2 reaches it")
-        self.assert_fails(second, "Other shards expect their shard 1 at this address", "doctor", "--shard=1")
+        self.assert_fails(second, "Other shards expect to find shard 1 at this address", "doctor", "--shard=1")
         self.assert_fails(second, "has not joined", "status", "--shard=1")
-        self.assert_fails(second, "shard 1 has not joined", "backup", "verify", self.archive)
-        self.assert_fails(second, "shard 1 has not joined", "backup", "--to", self.archive)
+        self.assert_fails(second, "shard 1 have not joined", "backup", "verify", self.archive)
+        self.assert_fails(second, "shard 1 have not joined", "backup", "--to", self.archive)
         self.assertEqual(len(os.listdir(self.archive)), 2, "the empty cluster has no archive")
-        replaced = second.run_cli("shards", "replace", self.deployment.address_of(1), "--yes_i_accept_data_loss")
+        replaced = second.run_cli("shards", "replace", self.sharded.address_of(1), "--yes_i_accept_data_loss")
         self.assertEqual(replaced.returncode, 0, replaced.stderr)
         self.cli("backup", "--to", self.archive, "--shard=2")
-        self.assert_fails(second, "shard     1\nproblem   it has no archive", "backup", "list", self.archive)
+        self.assert_fails(second, "shard     1\nproblem   the shard has no archive", "backup", "list", self.archive)
 
     def test_a_backup_fails_until_the_shard_is_replaced(self):
         self.start(2)
         self.cli("backup", "--to", self.archive)
         self.recover(2)
         for shard in self.shards.values():
-            self.assert_fails(shard, "shard 2 has not joined", "backup", "--to", self.archive)
-            self.assert_fails(shard, "shard 2 has not joined", "backup", "verify", self.archive)
+            self.assert_fails(shard, "shard 2 have not joined", "backup", "--to", self.archive)
+            self.assert_fails(shard, "shard 2 have not joined", "backup", "verify", self.archive)
             self.assert_fails(shard, "has not joined", "status", "--shard=2")
-        self.deployment.change("replace", self.deployment.address_of(2), "--yes_i_accept_data_loss")
+        self.sharded.change("replace", self.sharded.address_of(2), "--yes_i_accept_data_loss")
         self.write({b"key:%d" % i: b"second" if i % 2 else None for i in range(20)})
         self.cli("backup", "--to", self.archive)
         self.assertEqual(self.imported(self.restore("dump")), self.data)
@@ -312,15 +324,15 @@ class RecoveredShards(FilesTestCase):
 
     def test_the_last_shard_is_a_cluster_of_its_own_and_can_grow_again(self):
         self.start(2)
-        self.deployment.change("remove", 2)
+        self.sharded.change("remove", 2)
         self.cli("backup", "--to", self.archive)
         self.recover(1)
         self.write({b"key:1": b"second"})
         self.cli("backup", "--to", self.archive)
-        self.assertIn("archives of 2 clusters", offline("restore", self.archive, "--out", f"{self.folder}/old.rdb").stderr)
-        self.deployment.add(3)
-        self.deployment.change("rebalance")
-        self.assertEqual(contents(self.deployment), self.data)
+        self.assertIn("archives from 2 different clusters", offline("restore", self.archive, "--out", f"{self.folder}/old.rdb").stderr)
+        self.sharded.add(3)
+        self.sharded.change("rebalance")
+        self.assertEqual(contents(self.sharded), self.data)
 
 
 class MovingSlots(FilesTestCase):
@@ -328,11 +340,11 @@ class MovingSlots(FilesTestCase):
         self.start(1)
         self.follow()
         alone = (self.wait_archived(1), self.data)
-        self.deployment.add(2)
-        self.deployment.change("rebalance")
+        self.sharded.add(2)
+        self.sharded.change("rebalance")
         self.write({b"key:%d" % i: b"second" if i % 2 else None for i in range(100)})
         both = (self.wait_archived(1, 2), self.data)
-        self.deployment.change("remove", 2)
+        self.sharded.change("remove", 2)
         self.shards[2].nodes[0].kill()
         self.write({b"key:1": b"third"})
         self.wait_archived(1)
@@ -345,9 +357,9 @@ class MovingSlots(FilesTestCase):
 
     def test_a_backup_in_the_middle_of_a_rebalance_fills_any_number_of_shards(self):
         self.start(2)
-        self.deployment.add(3)
+        self.sharded.add(3)
         self.cli("backup", "--to", self.archive)
-        self.deployment.change("rebalance")
+        self.sharded.change("rebalance")
         self.cli("backup", "--to", self.archive)
         handoffs = sorted(map(int, re.findall(r"slots \d+ \d+ 3 \d+ (\d+)", shard_state(self.shards[3])["record"])))
         # The first move is done, and the keys of the second are at both of its shards.
@@ -364,7 +376,7 @@ class MovingSlots(FilesTestCase):
         self.start(2)
         self.follow()
         self.wait_archived(1, 2)
-        self.deployment.change("move", "0-4000", "--to", 2)
+        self.sharded.change("move", "0-4000", "--to", 2)
         handoff_ms = int(re.search(r"slots 0 4000 2 \d+ (\d+)", shard_state(self.shards[2])["record"])[1])
         self.wait_archived(1, 2)
 
@@ -397,7 +409,7 @@ class MovingSlots(FilesTestCase):
         self.cli("backup", "--to", self.archive)
         self.cli("export", "--shard=1", "--out", f"{self.folder}/old.rdb")
         moved = set(self.shards[1].call("KEYS", "*"))
-        self.deployment.change("move", "0-4000", "--to", 2)
+        self.sharded.change("move", "0-4000", "--to", 2)
         moved &= set(self.shards[2].call("KEYS", "*"))
         self.write(dict.fromkeys(moved))
         self.cli("backup", "--to", self.archive, "--shard=2")
@@ -409,14 +421,14 @@ class MovingSlots(FilesTestCase):
     def test_hidden_keys_of_an_export_do_not_return(self):
         self.start(2)
         source, target = self.shards[1], self.shards[2]
-        stale = self.deployment.key_of(1, "stale")
-        epoch = source.call("RAFT.SHARD", "MIGRATE", "0-8191")
+        stale = self.sharded.key_of(1, "stale")
+        epoch = source.call("RAFT.SHARD", "FENCE", "0-8191")
         self.assertEqual(target.call("RAFT.SHARD", "LEARN", shard_state(source)["record"].split("\n", 1)[1]), "OK")
         self.assertEqual(target.call("RAFT.SHARD", "IMPORT", "token", "0-8191", epoch), "OK")
         batch = f"*3\r\n$3\r\nSET\r\n${len(stale)}\r\n{stale}\r\n$1\r\nv\r\n"
         self.assertNotIsInstance(target.call("RAFT.IMPORT", "APPLY", "token", 1, "copying", batch), ErrorReply)
-        done = self.deployment.run_cli("export", "--out", f"{self.folder}/dump.rdb")
-        self.assertIn("1 stale keys", done.stderr)
+        done = self.sharded.run_cli("export", "--out", f"{self.folder}/dump.rdb")
+        self.assertIn("1 stale key from", done.stderr)
         self.assertEqual(self.imported(self.files("dump")), self.data)
         with self.founded_with(self.files("dump")) as restored:
             self.assertEqual(contents(restored), self.data)
@@ -425,15 +437,15 @@ class MovingSlots(FilesTestCase):
         self.start(2)
         self.cli("backup", "--to", self.archive)
         self.cli("backup", "--to", self.archive)  # so that the archives surely have a time in common
-        self.deployment.change("move", "0-4000", "--to", 2)
+        self.sharded.change("move", "0-4000", "--to", 2)
         self.cli("backup", "--to", self.archive, "--shard=1")
-        self.assertIn("ends before the shard got 4001 of its slots", offline("backup", "list", self.archive).stdout)
+        self.assertIn("has received 4001 slots since it was last backed up", offline("backup", "list", self.archive).stdout)
         error = offline("restore", self.archive, "--out", f"{self.folder}/dump.rdb").stderr
-        self.assertIn("4001 slots were being handed off to shard 2", error)
+        self.assertIn("a handoff of 4001 slots to shard 2 was in progress", error)
         (time,) = re.findall(r"--until '(.*?)'", error)
         self.assertEqual(self.imported(self.restore("dump", "--until", time)), self.data)
-        verified = self.deployment.run_cli("backup", "verify", self.archive, "--digest_wait_s=0")
-        self.assertIn("ends before the shard got some of its slots", verified.stdout + verified.stderr)
+        verified = self.sharded.run_cli("backup", "verify", self.archive, "--digest_wait_s=0")
+        self.assertIn("has received slots since it was last backed up", verified.stdout + verified.stderr)
         self.assertEqual(verified.returncode, 1)
         self.cli("backup", "--to", self.archive)
         self.cli("backup", "verify", self.archive)
@@ -442,12 +454,12 @@ class MovingSlots(FilesTestCase):
         self.start(2)
         rounds = 0
         with concurrent.futures.ThreadPoolExecutor(2) as pool:
-            moves = pool.submit(lambda: [self.deployment.change("move", "0-4000", "--to", to) for to in (2, 1, 2, 1)])
+            moves = pool.submit(lambda: [self.sharded.change("move", "0-4000", "--to", to) for to in (2, 1, 2, 1)])
 
             def count():
                 writes = 0
                 while writes == 0 or not moves.done():
-                    result = self.cli("bench", "--incr", "--once", "--keyspace=50", "--n=2000", "--clients=4", "--pipeline=5")
+                    result = self.cli("bench", "--type=counter", "--once", "--keyspace=50", "--n=2000", "--clients=4", "--pipeline=5")
                     self.assertEqual((result["writes"], result["errors"], result["unknown"]), (2000, 0, 0))
                     writes += 2000
                 return writes
@@ -459,7 +471,7 @@ class MovingSlots(FilesTestCase):
                 self.restore(f"restored{rounds}")
                 rounds += 1
         moves.result()
-        counters = [int(self.deployment.call("GET", "bench:counter:%012d" % i)) for i in range(50)]
+        counters = [int(self.sharded.call("GET", "bench:counter:%012d" % i)) for i in range(50)]
         self.assertEqual(sum(counters), writes.result())
         for name in (f"{kind}{number}" for kind in ("exported", "restored") for number in range(rounds)):
             found = self.imported(self.files(name))

@@ -9,7 +9,7 @@ from tests.chaos.migration import TAGS, Migrate, Source, Writer, anything, cli, 
 from tests.chaos.migration_resharded import run_campaign
 from tests.harness.cluster import ONE_LEADER, main
 from tests.harness.external_replica import value_of
-from tests.harness.shards import Deployment
+from tests.harness.shards import ShardedCluster
 from tests.integration.shards.joining_test import LIBRARY
 
 
@@ -25,10 +25,10 @@ class SourceWriter(Writer):
 
 class IntoTwoShards(unittest.TestCase):
     def setUp(self):
-        self.deployment = self.enterContext(Deployment(2, 1, ONE_LEADER))
-        self.first, self.second = self.deployment.shards.values()
+        self.sharded = self.enterContext(ShardedCluster(2, 1, ONE_LEADER))
+        self.first, self.second = self.sharded.shards.values()
 
-    def migrate(self, source, text="follows the source"):
+    def migrate(self, source, text="now following the source"):
         return Migrate(self, self.second, "--from", source.address).wait_for_text(text, 2)
 
     def test_three_primaries_move_under_load(self):
@@ -43,7 +43,7 @@ class IntoTwoShards(unittest.TestCase):
         for writer in writers.values():
             writer.start()
         self.migrate(source).kill()
-        migrate = self.migrate(source, "goes on")
+        migrate = self.migrate(source, "resuming the migration")
         for i in range(200):
             source.server_of(f"spread{i}").call("INCR", f"spread{i}")
         status = json.loads(cli(self.first, "migrate", "status", "--json"))
@@ -55,14 +55,14 @@ class IntoTwoShards(unittest.TestCase):
             writer.join()
         self.assertIn("No difference", cli(self.second, "compare", "--from", source.address))
         for tag in TAGS:
-            self.assertEqual(self.deployment.call("INCR", tag + "transactions"), writers[tag, transaction].done + 1)
+            self.assertEqual(self.sharded.call("INCR", tag + "transactions"), writers[tag, transaction].done + 1)
         ours = {}
         for cluster in (self.first, self.second):
             with cluster.wait_leader().connect() as server:
                 ours |= {key: value_of(server, key, False) for key in server.call("KEYS", "spread*")}
                 self.assertEqual([server.call("FCALL", "greet", 0), server.call("AUTH", "app", "secret")], [b"hello", "OK"])
         self.assertEqual(ours, {b"spread%d" % i: b"%d" % (i + 1) for i in range(200)})
-        self.assertIn("transactions' has another value", self.first.run_cli("compare", "--from", source.address).stdout)
+        self.assertIn("transactions' has a different value", self.first.run_cli("compare", "--from", source.address).stdout)
 
     def test_an_abort_ends_all_imports_and_an_interrupted_cutover_is_completed(self):
         source = Source(self, cluster=True)
@@ -85,7 +85,7 @@ class IntoTwoShards(unittest.TestCase):
 
     def test_a_single_redis_is_refused_with_the_way_out(self):
         refused = self.first.run_cli("migrate", "--from", Source(self).address)
-        self.assertIn("Migrate into a cluster with one shard", refused.stderr)
+        self.assertIn("Migrate into a single-shard cluster", refused.stderr)
         self.assertIsNone(self.first.call("RAFT.IMPORT", "STATE"))
 
 

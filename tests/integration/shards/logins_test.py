@@ -3,7 +3,7 @@
 import unittest
 
 from tests.harness.cluster import TIME_FACTOR, main, until
-from tests.harness.shards import Deployment
+from tests.harness.shards import ShardedCluster
 from tests.harness.wire import Connection, ConnectionLost
 
 ALL = ("~*", "&*", "+@all")
@@ -27,10 +27,10 @@ class Logins(unittest.TestCase):
         return connection
 
     def test_a_shard_that_starts_alone_serves_an_old_password_until_it_catches_up(self):
-        deployment = self.enterContext(Deployment(1, nodes=1))
-        first, second = deployment.shards[1], deployment.start_shard(2, nodes=3)
-        deployment.create()
-        key = deployment.key_of(2)
+        sharded = self.enterContext(ShardedCluster(1, nodes=1))
+        first, second = sharded.shards[1], sharded.start_shard(2, nodes=3)
+        sharded.create()
+        key = sharded.key_of(2)
         self.assertEqual(first.call("ACL", "SETUSER", "admin", "on", ">old", ">kept", *ALL), "OK")
         second.kill_all()
         self.assertEqual(first.nodes[0].call("ACL", "SETUSER", "admin", "<old").code, "UNKNOWN")
@@ -51,14 +51,14 @@ class Logins(unittest.TestCase):
         self.assertFalse(is_closed(entitled[leader]))
 
     def test_a_client_without_the_password_is_closed_when_its_cluster_joins(self):
-        deployment = self.enterContext(Deployment(1, nodes=1))
-        first, second = deployment.shards[1], deployment.start_shard(2)
+        sharded = self.enterContext(ShardedCluster(1, nodes=1))
+        first, second = sharded.shards[1], sharded.start_shard(2)
         stranger = self.connect(second.nodes[0])
         self.assertEqual(stranger.call("PING"), "PONG")
-        address = deployment.address_of(2)
+        address = sharded.address_of(2)
         self.assertEqual(first.call("CONFIG", "SET", "requirepass", "secret"), "OK")
         first.password = "secret"
-        deployment.change("add", address, "--force")
+        sharded.change("add", address, "--force")
         until(lambda: is_closed(stranger), 20, "the new shard closes the connection")
 
 

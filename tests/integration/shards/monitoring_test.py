@@ -9,7 +9,7 @@ import urllib.request
 from pathlib import Path
 
 from tests.harness.cluster import HOST, ROOT, TIME_FACTOR, main, until
-from tests.harness.shards import Deployment
+from tests.harness.shards import ShardedCluster
 from tests.harness.wire import Connection, ConnectionLost, moved_to
 
 
@@ -47,13 +47,13 @@ class SecondShard(unittest.TestCase):
     """A cluster of three nodes, and a second one that waits to be added."""
 
     def setUp(self):
-        self.deployment = self.enterContext(Deployment(1, sentinel=True))
-        self.first = self.deployment.shards[1]
-        self.deployment.size = 1
-        self.second = self.deployment.start_shard(2).nodes[0]
+        self.sharded = self.enterContext(ShardedCluster(1, sentinel=True))
+        self.first = self.sharded.shards[1]
+        self.sharded.size = 1
+        self.second = self.sharded.start_shard(2).nodes[0]
 
     def add(self):
-        self.deployment.change("add", self.deployment.address_of(2), "--force")
+        self.sharded.change("add", self.sharded.address_of(2), "--force")
 
     def await_finding(self, nodes, rule):
         for node in nodes:
@@ -70,7 +70,7 @@ class SecondShard(unittest.TestCase):
 
         self.add()
         self.assertEqual(fetch(self.second, "/readyz")[0], 200)
-        self.await_finding(self.deployment.nodes, "well")
+        self.await_finding(self.sharded.nodes, "well")
         until(lambda: has_event(self.second, "Shard 2 has joined"), 10, "an event")
         until(lambda: len(status(self.first.nodes[0]).get("shards", ())) == 2, 10, "the page lists both")
         listed = status(self.first.nodes[0])["shards"]
@@ -87,7 +87,7 @@ class SecondShard(unittest.TestCase):
         self.await_finding(self.first.nodes, "shard-silent")
         self.second.start()
         self.await_finding(self.first.nodes, "well")
-        until(lambda: any(has_event(node, "Shard 2 answers again") for node in self.first.nodes), 10, "an event")
+        until(lambda: any(has_event(node, "Shard 2 is responding again") for node in self.first.nodes), 10, "an event")
 
     def test_the_standalone_port_becomes_a_seed_and_sentinel_asks_for_a_cluster_client(self):
         plain = [self.enterContext(at_standalone_port(node)) for node in self.first.nodes]
@@ -97,10 +97,10 @@ class SecondShard(unittest.TestCase):
         for client in plain:
             with self.assertRaises((ConnectionLost, ConnectionError)):
                 client.read()
-        for node in self.deployment.nodes:
+        for node in self.sharded.nodes:
             until(lambda node=node: mode_at_standalone_port(node) == "cluster", 10, f"{node} is a seed")
             with Connection(node.sentinel_address, 10 * TIME_FACTOR) as sentinel:
-                until(lambda sentinel=sentinel: "for Redis Cluster" in str(sentinel.call("SENTINEL", "MASTERS")), 10, "Sentinel refuses")
+                until(lambda sentinel=sentinel: "a Redis Cluster client" in str(sentinel.call("SENTINEL", "MASTERS")), 10, "Sentinel refuses")
         with at_standalone_port(self.second) as client:
             until(lambda: moved_to(client.call("GET", "k")) == self.first.wait_leader().address, 10, "it redirects")
 
@@ -111,7 +111,7 @@ class SecondShard(unittest.TestCase):
         until(lambda: survivor.raft()["raft_leader_id"] == "0", 10, "shard 1 has no leader")
         with at_standalone_port(survivor) as client:
             ports = set(map(int, re.findall(r":(\d+)@", client.call("CLUSTER", "NODES").decode())))
-        self.assertEqual(ports, {node.port for node in self.deployment.nodes})
+        self.assertEqual(ports, {node.port for node in self.sharded.nodes})
 
     def test_only_the_operator_changes_users_before_the_join(self):
         change = ("ACL", "SETUSER", "admin", "on", ">secret", "+@all")
@@ -127,7 +127,7 @@ class SecondShard(unittest.TestCase):
 
     def test_the_ports_are_as_before_once_the_second_shard_is_removed(self):
         self.add()
-        self.deployment.change("remove", 2)
+        self.sharded.change("remove", 2)
         self.assertEqual(fetch(self.second, "/readyz")[0], 503)
         for node in self.first.nodes:
             until(lambda node=node: mode_at_standalone_port(node) == "standalone", 10, f"{node} passes for one Redis")

@@ -8,22 +8,22 @@ import unittest
 from pathlib import Path
 
 from tests.harness.cluster import Cluster, main, until
-from tests.harness.shards import Deployment, shard_state
+from tests.harness.shards import ShardedCluster, shard_state
 from tests.harness.wire import moved_to
 from tests.integration.cluster.upgrade_test import NodeWithRelease, roll
 
 
 class Procedures(unittest.TestCase):
     def start(self, nodes=1):
-        self.deployment = self.enterContext(Deployment(2, nodes=nodes))
-        self.shards = self.deployment.shards
-        self.keys = [self.deployment.key_of(number) for number in self.shards]
+        self.sharded = self.enterContext(ShardedCluster(2, nodes=nodes))
+        self.shards = self.sharded.shards
+        self.keys = [self.sharded.key_of(number) for number in self.shards]
         for key in self.keys:
-            self.deployment.call("SET", key, "v")
+            self.sharded.call("SET", key, "v")
 
     def assert_all_is_well(self):
-        until(lambda: self.deployment.run_cli("doctor").returncode == 0, 20, "the doctor finds nothing", pause=0.2)
-        self.assertEqual([self.deployment.call("GET", key) for key in self.keys], [b"v", b"v"])
+        until(lambda: self.sharded.run_cli("doctor").returncode == 0, 20, "the doctor finds nothing", pause=0.2)
+        self.assertEqual([self.sharded.call("GET", key) for key in self.keys], [b"v", b"v"])
         self.assertEqual(self.shards[2].call("ACL", "SETUSER", secrets.token_hex(4)), "OK")
 
     def change_addresses(self, *numbers):
@@ -49,8 +49,8 @@ class Procedures(unittest.TestCase):
     def test_the_addresses_of_all_shards_change(self):
         self.start()
         self.change_addresses(1, 2)
-        self.assertIn("shards create", self.deployment.run_cli("doctor", "--timeout_ms=500").stdout)
-        self.deployment.create()
+        self.assertIn("shards create", self.sharded.run_cli("doctor", "--timeout_ms=500").stdout)
+        self.sharded.create()
         self.assertEqual(moved_to(self.shards[1].nodes[0].call("GET", self.keys[1])), self.shards[2].nodes[0].address)
         self.assert_all_is_well()
 
@@ -69,7 +69,7 @@ class Procedures(unittest.TestCase):
         self.start()
         for number, rule, valid in ((1, ">old", {"old"}), (2, ">new", {"old", "new"}), (2, "<old", {"new"})):
             self.assertEqual(self.shards[number].call("ACL", "SETUSER", "app", "on", rule), "OK")
-            for node in self.deployment.nodes:
+            for node in self.sharded.nodes:
                 self.assertEqual({word for word in ("old", "new") if node.call("AUTH", "app", word) == "OK"}, valid)
 
     def test_an_upgrade_finishes_only_when_all_shards_run_the_new_release(self):
@@ -87,11 +87,11 @@ class Procedures(unittest.TestCase):
         for upgraded, other in ((1, 2), (2, 1)):
             restart(self.shards[other], old=True)
             restart(self.shards[upgraded], old=False)
-            until(lambda other=other: f"not all nodes of shard {other}" in self.deployment.run_cli("doctor").stdout, 10, "the doctor's note")
-            self.assertEqual(self.deployment.run_cli("upgrade", "finish", "--timeout_ms=1500").returncode, 1)
+            until(lambda other=other: f"some nodes of shard {other}" in self.sharded.run_cli("doctor").stdout, 10, "the doctor's note")
+            self.assertEqual(self.sharded.run_cli("upgrade", "finish", "--timeout_ms=1500").returncode, 1)
             self.assertEqual(versions(), before)
         restart(self.shards[1], old=False)
-        done = self.deployment.run_cli("upgrade", "finish", "--json", "--timeout_ms=20000")
+        done = self.sharded.run_cli("upgrade", "finish", "--json", "--timeout_ms=20000")
         self.assertTrue(json.loads(done.stdout)["ok"], done.stdout)
         self.assertEqual(versions(), [version + 1 for version in before])
         self.assert_all_is_well()
@@ -113,8 +113,8 @@ class Procedures(unittest.TestCase):
         subprocess.run([*survivor.arguments(), "--force_new_cluster", "--yes_i_accept_data_loss"], check=True, capture_output=True)
         lost.nodes = [survivor]
         lost.start()
-        self.deployment.change("replace", self.deployment.address_of(number), "--yes_i_accept_data_loss")
-        self.assertEqual([self.deployment.call("GET", key) for key in self.keys], [b"v", b"v"])
+        self.sharded.change("replace", self.sharded.address_of(number), "--yes_i_accept_data_loss")
+        self.assertEqual([self.sharded.call("GET", key) for key in self.keys], [b"v", b"v"])
         until(lambda: len(self.shards[other].call("CLUSTER", "NODES").splitlines()) == 4, 10, "the other lists the one node")
         self.assertEqual(self.shards[other].call("ACL", "SETUSER", "later"), "OK")
 

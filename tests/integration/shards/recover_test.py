@@ -30,16 +30,16 @@ class Recover(FilesTestCase):
         self.cli("backup", "--to", self.archive)
         self.shards[2].kill_all()
         restore = ("restore", "--from", self.archive)
-        self.assertIn("Name the shard", self.recover(2, *restore))
-        self.assertIn("a machine of shard 3", self.recover(2, *restore, "--shard=3"))
+        self.assertIn("Specify the shard", self.recover(2, *restore))
+        self.assertIn("a machine that hosts shard 3", self.recover(2, *restore, "--shard=3"))
         self.assertIn("has a leader and a quorum", self.recover(1, "force-new-cluster", "--shard=1"))
         output = self.recover(0, *restore, "--shard", "2")
         self.assertIn("systemctl enable --now raftkv@2.", output)
         self.assertNotIn("systemctl stop raftkv.", output)
         self.shards[2].start()
         self.assertIn("only needs to join", self.recover(1, "force-new-cluster", "--shard=2"))
-        self.deployment.change("replace", self.deployment.address_of(2), "--yes_i_accept_data_loss")
-        self.assertEqual(contents(self.deployment), self.data)
+        self.sharded.change("replace", self.sharded.address_of(2), "--yes_i_accept_data_loss")
+        self.assertEqual(contents(self.sharded), self.data)
 
     def test_one_command_restores_all_shards_of_a_machine(self):
         self.cli("backup", "--to", self.archive)
@@ -50,12 +50,12 @@ class Recover(FilesTestCase):
         self.assertEqual([one["slots"][0]["slots"] for one in objects], ["0-8191", "8192-16383"])
         for shard in self.shards.values():
             shard.kill_all()
-        self.assertIn("is for a single shard", self.recover(2, *restore, "--before_index=5"))
+        self.assertIn("applies to a single shard", self.recover(2, *restore, "--before_index=5"))
         self.assertEqual(self.recover(0, *restore).count("systemctl enable"), 2)
         for shard in self.shards.values():
             shard.start()
-        self.deployment.create()
-        self.assertEqual(contents(self.deployment), self.data)
+        self.sharded.create()
+        self.assertEqual(contents(self.sharded), self.data)
 
     def test_a_shard_that_has_lost_its_quorum_is_forced_only_after_the_dry_run(self):
         node = self.shards[2].nodes[0]
@@ -67,15 +67,15 @@ class Recover(FilesTestCase):
         self.assertEqual(identity.read_bytes(), before)
         self.assertIn("systemctl start raftkv@2.", self.recover(0, *force))
         self.shards[2].start()
-        self.deployment.change("replace", self.deployment.address_of(2), "--yes_i_accept_data_loss")
-        self.assertEqual(contents(self.deployment), self.data)
+        self.sharded.change("replace", self.sharded.address_of(2), "--yes_i_accept_data_loss")
+        self.assertEqual(contents(self.sharded), self.data)
 
     def test_the_file_of_another_shard_replaces_no_data(self):
         self.cli("export", "--out", f"{self.folder}/dump.rdb")
         self.shards[2].kill_all()
-        self.assertIn("has the data of shard 1", self.recover(1, "restore", "--shard=2", "--from", self.files("dump")[0]))
+        self.assertIn("contains the data of shard 1", self.recover(1, "restore", "--shard=2", "--from", self.files("dump")[0]))
         self.shards[2].start()
-        self.assertEqual(contents(self.deployment), self.data)
+        self.assertEqual(contents(self.sharded), self.data)
 
 
 if __name__ == "__main__":

@@ -5,7 +5,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 from tests.harness.cluster import ONE_LEADER, main
-from tests.harness.shards import Deployment
+from tests.harness.shards import ShardedCluster
 from tests.harness.wire import ErrorReply
 
 LIBRARY = "#!lua name=library\nredis.register_function('f', function() return 1 end)"
@@ -44,10 +44,10 @@ class OneShard(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.deployment = cls.enterClassContext(Deployment(cls.SHARDS, flags=ONE_LEADER))
-        for cluster in cls.deployment.shards.values():
+        cls.sharded = cls.enterClassContext(ShardedCluster(cls.SHARDS, flags=ONE_LEADER))
+        for cluster in cls.sharded.shards.values():
             cluster.wait_all()
-        cls.leaders = [cluster.wait_leader() for cluster in cls.deployment.shards.values()]
+        cls.leaders = [cluster.wait_leader() for cluster in cls.sharded.shards.values()]
         cls.table = {entry[0].decode(): entry for entry in with_subcommands(cls.leaders[0].call("COMMAND"))}
 
     def commands(self, policy):
@@ -71,13 +71,13 @@ class OneShard(unittest.TestCase):
         self.assertEqual(policies, {None, "all_nodes", "all_shards", "multi_shard", "special"})
 
     def test_all_nodes(self):
-        self.check_at(self.deployment.nodes, "all_nodes")
+        self.check_at(self.sharded.nodes, "all_nodes")
 
     def test_all_shards(self):
         self.check_at(self.leaders, "all_shards")
 
     def test_a_leadership_transfer_redirects_no_command_for_a_chosen_node(self):
-        cluster, done = self.deployment.shards[1], threading.Event()
+        cluster, done = self.sharded.shards[1], threading.Event()
 
         def errors_of(node, *command):
             with node.connect() as connection:
@@ -100,16 +100,16 @@ class OneShard(unittest.TestCase):
 
     def test_multi_shard_commands_do_the_same_when_they_are_split_by_key(self):
         together = ["{tag}a", "{tag}b"]
-        apart = [self.deployment.key_of(1, "a"), self.deployment.key_of(self.SHARDS, "b")]
+        apart = [self.sharded.key_of(1, "a"), self.sharded.key_of(self.SHARDS, "b")]
 
         def outcome(name, calls):
             """Only the first key exists before."""
             keys, values = sum(calls, []), ["new"] * (self.table[name][5] - 1)
-            self.deployment.call("SET", keys[0], "old")
-            self.deployment.call("DEL", keys[1])
-            replies = [self.deployment.call(name, *(word for key in call for word in (key, *values))) for call in calls]
+            self.sharded.call("SET", keys[0], "old")
+            self.sharded.call("DEL", keys[1])
+            replies = [self.sharded.call(name, *(word for key in call for word in (key, *values))) for call in calls]
             self.assertFalse([reply for reply in replies if isinstance(reply, ErrorReply)])
-            return MERGES[tip(self.table[name], "response_policy")](replies), [self.deployment.call("GET", key) for key in keys]
+            return MERGES[tip(self.table[name], "response_policy")](replies), [self.sharded.call("GET", key) for key in keys]
 
         for name in self.commands("multi_shard"):
             with self.subTest(command=name):
@@ -117,9 +117,9 @@ class OneShard(unittest.TestCase):
 
     def test_special_is_a_scan_of_one_node_of_each_shard(self):
         self.assertEqual(self.commands("special"), ["scan"])
-        for number, cluster in self.deployment.shards.items():
-            key = self.deployment.key_of(number, "scanned")
-            self.deployment.call("SET", key, 1)
+        for number, cluster in self.sharded.shards.items():
+            key = self.sharded.key_of(number, "scanned")
+            self.sharded.call("SET", key, 1)
             for node in cluster.nodes:
                 self.assertEqual(node.call("SCAN", 0, "MATCH", "*scanned", "COUNT", 1000), [b"0", [key.encode()]])
 

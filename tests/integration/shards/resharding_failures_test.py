@@ -33,13 +33,13 @@ class Failures(ReshardingTestCase):
                 self.target.call("RAFT.IMPORT", "APPLY", token, number, "copying", "*3\r\n$3\r\nSET\r\n$4\r\n{b}1\r\n$1\r\nv\r\n")
             self.assertGreater(self.target.call("DBSIZE"), 0)
             file = pathlib.Path(self.target.home, "fetched.rdb")
-            subprocess.run(["redis-cli", "-u", f"redis://{self.deployment.address_of(2)}", "--rdb", file], check=True, capture_output=True)
+            subprocess.run(["redis-cli", "-u", f"redis://{self.sharded.address_of(2)}", "--rdb", file], check=True, capture_output=True)
             self.assertNotIn(b"{b}1", file.read_bytes())
             self.source.call("DEL", "{b}1")
             if not goes_on:
-                self.assertIn("has ended", self.deployment.change("abort"))
+                self.assertIn("was aborted", self.sharded.change("abort"))
                 self.assertEqual((self.facts("keys"), self.facts("importing")), ([99, 0], ["", ""]))
-        self.deployment.change("move", LOWER, "--to", 2)
+        self.sharded.change("move", LOWER, "--to", 2)
         self.assertEqual((self.target.call("EXISTS", "{b}1"), self.facts("keys")), (0, [0, 99]))
 
     def test_rereading_pending_entries_during_a_move_leaves_a_consumer_inactive(self):
@@ -59,7 +59,7 @@ class Failures(ReshardingTestCase):
         poll = ("XREADGROUP", "GROUP", "g", "c", "STREAMS", "{b}", ">")
         self.source.call("XGROUP", "CREATE", "{b}", "g", 0, "MKSTREAM")
         self.source.call(*poll)
-        epoch = self.source.call("RAFT.SHARD", "MIGRATE", LOWER)
+        epoch = self.source.call("RAFT.SHARD", "FENCE", LOWER)
         link = self.enterContext(self.source.wait_leader().connect())
         link.send("PSYNC", "?", -1, "SLOTS", LOWER)
         replication_id = next(value for kind, value in iter(link.read, None) if kind == "BEGIN")
@@ -72,11 +72,11 @@ class Failures(ReshardingTestCase):
         self.start()
         self.fill("{b}", 100)
         mover = self.held_mover("move", LOWER, "--to", 2)
-        self.assertIsInstance(self.source.call("RAFT.SHARD", "MIGRATE", 5), int)
+        self.assertIsInstance(self.source.call("RAFT.SHARD", "FENCE", 5), int)
         self.release()
         self.assertEqual(mover.exit_code(), 1)
-        self.assertIn("has ended the migration", mover.output())
-        self.deployment.change("abort")
+        self.assertIn("the move was cancelled", mover.output())
+        self.sharded.change("abort")
         self.assertEqual((self.facts("keys"), self.facts("slot_count")), ([100, 0], [SLOTS, 0]))
 
     def test_no_slot_is_handed_off_to_a_target_that_was_replaced_meanwhile(self):
@@ -87,8 +87,8 @@ class Failures(ReshardingTestCase):
         mover.process.send_signal(signal.SIGSTOP)
         self.release()
         old.process.send_signal(signal.SIGSTOP)
-        self.deployment.start_shard(2)
-        replaced = self.deployment.run_cli("shards", "replace", self.deployment.address_of(2), "--yes_i_accept_data_loss", SHORT_TIMEOUT)
+        self.sharded.start_shard(2)
+        replaced = self.sharded.run_cli("shards", "replace", self.sharded.address_of(2), "--yes_i_accept_data_loss", SHORT_TIMEOUT)
         old.process.send_signal(signal.SIGCONT)
         mover.process.send_signal(signal.SIGCONT)
         self.assertEqual((replaced.returncode, mover.exit_code()), (0, 1), replaced.stderr)
@@ -97,9 +97,9 @@ class Failures(ReshardingTestCase):
     def test_a_second_mover_is_refused_while_the_first_waits_for_its_snapshot(self):
         self.start("--snapshot_write_bytes=64KiB")
         self.fill("{b}", 500, 100_000)
-        Mover(self, self.deployment, "move", LOWER, "--to", 2)
+        Mover(self, self.sharded, "move", LOWER, "--to", 2)
         until(lambda: self.target.call("RAFT.IMPORT", "STATE"), 20, "the import has begun")
-        self.assert_refused("another raftkv-cli shards", "move", 9000, "--to", 2)
+        self.assert_refused("another 'raftkv-cli shards'", "move", 9000, "--to", 2)
 
     @unittest.skipIf(TIME_FACTOR > 1, "a sanitizer's runtime must be the first library")
     def test_no_slot_moves_to_a_shard_with_another_clock(self):
@@ -110,7 +110,7 @@ class Failures(ReshardingTestCase):
         node.set_clock(5)
         self.target.start()
         until(lambda: shard_state(self.target)["time_ms"] > time.time() * 1000 + 1000, 20, "the shard has the wrong time")
-        self.assert_refused("ms ahead of that of shard 1", "move", LOWER, "--to", 2)
+        self.assert_refused("ms ahead of shard 1", "move", LOWER, "--to", 2)
 
     @unittest.skipIf(TIME_FACTOR > 1, "a sanitizer's runtime must be the first library")
     def test_the_source_is_never_paused_for_a_target_that_is_too_slow(self):
@@ -121,9 +121,9 @@ class Failures(ReshardingTestCase):
         with mock.patch.dict(os.environ, LD_PRELOAD=library):
             self.target.start()
         pathlib.Path(switch).touch()
-        mover = Mover(self, self.deployment, "move", LOWER, "--to", 2, "--patience_s", 5)
+        mover = Mover(self, self.sharded, "move", LOWER, "--to", 2, "--patience_s", 5)
         self.assertEqual(mover.exit_code(), 1)
-        self.assertIn("does not catch up", mover.output())
+        self.assertIn("cannot keep up", mover.output())
         self.assertNotIn(b"raft.shard|pause", self.source.call("INFO", "commandstats"))
 
     def test_a_flush_makes_the_mover_begin_again(self):
@@ -150,7 +150,7 @@ class Failures(ReshardingTestCase):
     def test_a_target_without_room_keeps_nothing(self):
         self.start(target_flags=["--maxmemory=5mb"])
         self.fill("{b}", 100, 100_000)
-        self.assert_refused("more than 90 % of its maxmemory", "move", "0-16383", "--to", 2)
+        self.assert_refused("more than 90% of its maxmemory", "move", "0-16383", "--to", 2)
         self.assert_refused("OOM", "move", slot_of("b"), "--to", 2)
         until(lambda: self.facts("keys") == [100, 0], 10, "the target has deleted its copy")
         self.assertEqual(self.facts("importing"), ["", ""])

@@ -15,7 +15,7 @@ from tests.harness import any_command
 from tests.harness.beside_redis import rounds, seeds
 from tests.harness.cluster import ONE_LEADER, TIME_FACTOR, main, until
 from tests.harness.external_replica import fields_with_ttls, info, pairs, short_lives
-from tests.harness.shards import SLOTS, Deployment, Mover, shard_state
+from tests.harness.shards import SLOTS, ShardedCluster, Mover, shard_state
 from tests.harness.wire import Connection, moved_to
 
 LOWER = "0-8191"  # has the tag {b}, and not {a}
@@ -60,19 +60,19 @@ class Counter(threading.Thread):
 class ReshardingTestCase(unittest.TestCase):
     def start(self, *flags, nodes=1, target_flags=()):
         """Shard 1 has all slots, and shard 2 none."""
-        self.deployment = self.enterContext(Deployment(1, nodes, [*(ONE_LEADER if nodes == 1 else []), *flags]))
-        self.source, self.target = self.deployment.shards[1], self.deployment.add(2, target_flags)
+        self.sharded = self.enterContext(ShardedCluster(1, nodes, [*(ONE_LEADER if nodes == 1 else []), *flags]))
+        self.source, self.target = self.sharded.shards[1], self.sharded.add(2, target_flags)
 
     def fill(self, tag, count, size=10):
-        self.assertIsNone(self.deployment.call("EVAL", FILL, 1, tag, 1, count, size))
+        self.assertIsNone(self.sharded.call("EVAL", FILL, 1, tag, 1, count, size))
 
     def facts(self, name):
-        return [shard[name] for shard in self.deployment.listing().values()]
+        return [shard[name] for shard in self.sharded.listing().values()]
 
     def held_mover(self, *args):
         """Returns when it has the snapshot. The target takes no batch until release()."""
         self.assertEqual(self.target.call("CLIENT", "PAUSE", 600_000, "WRITE"), "OK")
-        mover = Mover(self, self.deployment, *args)
+        mover = Mover(self, self.sharded, *args)
         until(lambda: b"cmd=psync" in self.source.call("CLIENT", "LIST"), 20, "the mover has connected")
         self.assertEqual(self.source.call("SAVE"), "OK")
         return mover
@@ -82,7 +82,7 @@ class ReshardingTestCase(unittest.TestCase):
 
     def assert_refused(self, reason, *args):
         before = self.facts("slots")
-        done = self.deployment.run_cli("shards", *args)
+        done = self.sharded.run_cli("shards", *args)
         self.assertNotEqual(done.returncode, 0, done.stdout)
         self.assertIn(reason, done.stderr)
         self.assertEqual(self.facts("slots"), before)
@@ -96,57 +96,57 @@ class UnderLoad(ReshardingTestCase):
             counter.start()
             self.addCleanup(setattr, counter, "stopped", True)
         until(lambda: all(len(counter.counts) > 50 for counter in counters), 20, "there are keys")
-        self.deployment.add(3)
-        self.deployment.add(4)
-        self.assertIn("12288 slots would move", self.deployment.change("rebalance", "--dry_run"))
+        self.sharded.add(3)
+        self.sharded.add(4)
+        self.assertIn("12288 slots would move", self.sharded.change("rebalance", "--dry_run"))
         self.assertEqual(self.facts("slot_count"), [SLOTS, 0, 0, 0])
-        moves = json.loads(self.deployment.change("rebalance", "--json"))["moves"]
+        moves = json.loads(self.sharded.change("rebalance", "--json"))["moves"]
         self.assertEqual([(move["from"], move["to"]) for move in moves], [(1, 2), (1, 3), (1, 4)])
         self.assertEqual(self.facts("slot_count"), [4096] * 4)
-        self.assertIn("0 slots have moved", self.deployment.change("rebalance"))
+        self.assertIn("0 slots moved", self.sharded.change("rebalance"))
         for number in (4, 3, 3):
-            self.deployment.change("remove", number)
+            self.sharded.change("remove", number)
         self.assertEqual(self.facts("slot_count"), [8192] * 2)
         for counter in counters:
             counter.stopped = True
             counter.join()
             self.assertEqual(counter.errors, [])
-            self.assertEqual({key: int(self.deployment.call("GET", key)) for key in counter.counts}, counter.counts)
+            self.assertEqual({key: int(self.sharded.call("GET", key)) for key in counter.counts}, counter.counts)
         self.assertEqual(sum(self.facts("keys")), sum(len(counter.counts) for counter in counters))
         # The last shard is an ordinary cluster again, and a number can be used anew.
-        self.deployment.change("remove", 2)
+        self.sharded.change("remove", 2)
         self.assertEqual(self.source.call("MSET", "a", 1, "b", 2), "OK")
-        self.deployment.change("add", self.deployment.address_of(4), "--force")
-        self.deployment.change("move", LOWER, "--to", 4)
-        self.assertEqual(self.deployment.shards[4].call("GET", "b"), b"2")
+        self.sharded.change("add", self.sharded.address_of(4), "--force")
+        self.sharded.change("move", LOWER, "--to", 4)
+        self.assertEqual(self.sharded.shards[4].call("GET", "b"), b"2")
 
     def test_adjacent_ranges_move_like_their_union_and_bad_input_changes_nothing(self):
         self.start()
-        self.assert_refused("there is no shard 3", "move", "0-10", "--to", 3)
+        self.assert_refused("shard 3 does not exist", "move", "0-10", "--to", 3)
         self.assert_refused("16384", "move", "0-16384", "--to", 2)
-        self.assert_refused("shard 1 can't be removed", "remove", 1)
-        self.assert_refused("give another --spool_dir", "rebalance", "--dry_run", "--spool_dir", "/proc")
-        self.deployment.change("move", "0-10,11-20", "--to", 2)
+        self.assert_refused("shard 1 cannot be removed", "remove", 1)
+        self.assert_refused("specify a different --spool_dir", "rebalance", "--dry_run", "--spool_dir", "/proc")
+        self.sharded.change("move", "0-10,11-20", "--to", 2)
         self.assertEqual(self.facts("slots"), ["21-16383", "0-20"])
 
     def test_redis_cli_searches_a_large_shard_for_keys_of_foreign_slots_quickly(self):
         self.start()
-        self.deployment.change("move", LOWER, "--to", 2)
+        self.sharded.change("move", LOWER, "--to", 2)
         self.fill("{a}", 300_000)
         check = ["redis-cli", "--cluster", "check", "%s:%d" % self.source.wait_leader().address]
         subprocess.run([*check, "--cluster-search-multiple-owners"], check=True, capture_output=True, timeout=40 * TIME_FACTOR)
 
     def test_opposite_movers_both_end(self):
         self.start()
-        self.deployment.change("move", LOWER, "--to", 2)
+        self.sharded.change("move", LOWER, "--to", 2)
         self.fill("{a}", 1000)
         self.fill("{b}", 1000)
         arguments = [("move", slot_of("a"), "--to", 2), ("move", slot_of("b"), "--to", 1)]
-        for mover, args in [(Mover(self, self.deployment, *args), args) for args in arguments]:
+        for mover, args in [(Mover(self, self.sharded, *args), args) for args in arguments]:
             if mover.exit_code() != 0:
-                self.assertRegex(mover.output(), "another raftkv-cli shards|another mover")
+                self.assertRegex(mover.output(), "another 'raftkv-cli shards'|another slot move")
         for args in arguments:
-            self.deployment.change(*args)
+            self.sharded.change(*args)
         self.assertEqual([self.target.call("EXISTS", "{a}1000"), self.source.call("EXISTS", "{b}1000")], [1, 1])
         self.assertEqual(self.facts("keys"), [1000, 1000])
 
@@ -261,7 +261,7 @@ class ExactCopies(ReshardingTestCase):
         members = {random.randbytes(8).hex(): [None, {"a": {"b": None}}, i][i % 3] for i in range(30_000)}
         document = json.dumps(members, separators=(",", ":")).encode()
         self.source.call("JSON.SET", "{b}", "$", document)
-        self.deployment.change("move", LOWER, "--to", 2)
+        self.sharded.change("move", LOWER, "--to", 2)
         self.assertTrue(self.target.call("JSON.GET", "{b}") == document)
         self.assertLess(float(info(self.target, "cpu")["used_cpu_user"]), 3 * TIME_FACTOR)
 

@@ -4,7 +4,7 @@ import subprocess
 import unittest
 
 from tests.harness.cluster import main, until
-from tests.harness.shards import Deployment, shard_state
+from tests.harness.shards import ShardedCluster, shard_state
 from tests.harness.wire import moved_to
 
 LIBRARY = "#!lua name=greetings\nredis.register_function('greet', function() return 'hello' end)"
@@ -13,21 +13,21 @@ LIBRARY = "#!lua name=greetings\nredis.register_function('greet', function() ret
 class ThreeShards(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.deployment = cls.enterClassContext(Deployment(3))
-        cls.shards = cls.deployment.shards
+        cls.sharded = cls.enterClassContext(ShardedCluster(3))
+        cls.shards = cls.sharded.shards
 
     def leader(self, number):
         return self.shards[number].wait_leader()
 
     def test_each_node_redirects_to_the_new_leader_of_the_owner(self):
-        key = self.deployment.key_of(2)
-        self.assertEqual(self.deployment.call("SET", key, "v"), "OK")
+        key = self.sharded.key_of(2)
+        self.assertEqual(self.sharded.call("SET", key, "v"), "OK")
         old = self.leader(2)
         old.kill()
         new = self.shards[2].wait_leader(besides=old)
         old.start()
         self.shards[2].wait_all()
-        for node in self.deployment.nodes:
+        for node in self.sharded.nodes:
             if node is not new:
                 until(lambda node=node: moved_to(node.call("GET", key)) == new.address, 10, f"{node} names {new}")
         self.assertEqual(new.call("GET", key), b"v")
@@ -37,7 +37,7 @@ class ThreeShards(unittest.TestCase):
         check = ["redis-cli", "--cluster", "check", address]
         until(lambda: subprocess.run(check, capture_output=True).returncode == 0, 10, "all nodes agree")
         self.assertIn("All 16384 slots covered", subprocess.run(check, capture_output=True, text=True).stdout)
-        command = ["redis-cli", "-c", "-u", f"redis://{address}", "INCR", self.deployment.key_of(1, "count")]
+        command = ["redis-cli", "-c", "-u", f"redis://{address}", "INCR", self.sharded.key_of(1, "count")]
         self.assertEqual(subprocess.run(command, capture_output=True, text=True).stdout, "1\n")
 
     def test_all_shards_have_a_change_when_it_is_answered(self):
@@ -83,7 +83,7 @@ class ThreeShards(unittest.TestCase):
             self.assertEqual(shown.count('"FLUSH"'), 1, shown)
 
     def test_a_published_message_reaches_all_nodes(self):
-        subscribers = [self.enterContext(node.connect()) for node in self.deployment.nodes]
+        subscribers = [self.enterContext(node.connect()) for node in self.sharded.nodes]
         for subscriber in subscribers:
             subscriber.call("SUBSCRIBE", "news")
         message = b"x" * 300_000  # two fragments
@@ -92,7 +92,7 @@ class ThreeShards(unittest.TestCase):
             self.assertEqual(subscriber.read(), [b"message", b"news", message])
 
     def test_a_client_may_unsubscribe_from_channels_of_any_slots(self):
-        own, foreign = (self.deployment.key_of(number).encode() for number in (1, 2))
+        own, foreign = (self.sharded.key_of(number).encode() for number in (1, 2))
         with self.leader(1).connect() as client:
             self.assertEqual(client.call("SSUBSCRIBE", foreign).code, "MOVED")
             self.assertEqual(client.call("SSUBSCRIBE", own), [b"ssubscribe", own, 1])
@@ -100,7 +100,7 @@ class ThreeShards(unittest.TestCase):
             self.assertEqual(client.read(), [b"sunsubscribe", own, 0])
 
     def test_a_shard_serves_nothing_until_it_has_joined(self):
-        waiting = Deployment(0, nodes=1)
+        waiting = ShardedCluster(0, nodes=1)
         with waiting:
             node = waiting.start_shard(4).wait_leader()
             self.assertEqual(shard_state(waiting.shards[4])["phase"], "waiting")

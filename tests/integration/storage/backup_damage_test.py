@@ -106,7 +106,7 @@ class Victim:
         until(green, 90, "the archive is mended", 0.5)
         # Mending does not bring lost moments back. They are reported until they leave the retention period.
         warning = backup_warning(self.cluster)
-        assert not warning or "has lost files" in warning, warning
+        assert not warning or "is missing files" in warning, warning
         until(lambda: self.node.raft()["raft_backups_failing"] == "0", KEEP_S + 5, "the loss is older than --keep", 0.5)
 
     def run_case(self):

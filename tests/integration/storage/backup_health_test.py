@@ -40,7 +40,7 @@ class Health(Case):
                 self.assertIn("Nothing can be restored", backup_warning(cluster))
                 write(node, "ACL SETUSER default +@all")
                 until(lambda: backup_age(cluster) >= 0, 60, "a new snapshot")
-                self.assertIn("has lost files", backup_warning(cluster))
+                self.assertIn("is missing files", backup_warning(cluster))
                 self.assertTrue(online(cluster, "backup", "end", "--to", self.archive)["ok"])
                 until(lambda: backup_age(cluster) >= 0, 30, "the location is registered again")
                 self.assertEqual(backup_warning(cluster), "")
@@ -57,7 +57,7 @@ class Health(Case):
             os.truncate(snapshots(self.archive)[0], 400)
             with Archiver(cluster, self.archive, *FAST) as archiver:
                 self.assertEqual(self.verify(cluster)["keys"], 1)
-                self.assertRegex(archiver.told(), r"can't be used.*it is now snapshot-\S+\.damaged")
+                self.assertRegex(archiver.told(), r"could not use.*renamed to snapshot-\S+\.damaged")
             self.assertTrue(offline("backup", "list", self.archive)["ok"])
 
     def test_a_snapshot_of_a_newer_release_is_not_called_damaged(self):
@@ -92,11 +92,11 @@ class Health(Case):
             self.backup(cluster)
             self.assertEqual(backup_warning(cluster), "")
             self.backup(cluster, "--max_age", "1s")
-            until(lambda: "only 1" in backup_warning(cluster), 30, "the backup is too old", 0.2)
+            until(lambda: "maximum age of 1" in backup_warning(cluster), 30, "the backup is too old", 0.2)
             self.assertTrue(online(cluster, "backup", "--to", other, "--max_age", "none")["ok"])
             self.assertIn(f"backup end --to {self.archive}", backup_warning(cluster), "another backup does not hide it")
             self.assertEqual(cluster.nodes[0].raft()["raft_backups_failing"], "1")
-            self.assertIn(f"only at {self.archive}", online(cluster, "backup", "end", "/elsewhere")["error"])
+            self.assertIn(f"registered locations: {self.archive}", online(cluster, "backup", "end", "/elsewhere")["error"])
             self.assertTrue(online(cluster, "backup", "end", self.archive)["ok"])
             self.assertEqual(backup_warning(cluster), "")
 
@@ -104,7 +104,7 @@ class Health(Case):
         with Cluster(1) as cluster:
             self.backup(cluster, "--max_age", "1s")
             until(lambda: backup_age(cluster) > 2, 30, "the backup is too old", 0.2)
-            self.assertIn("only 1 s are allowed", self.verify(cluster)["error"])
+            self.assertIn("exceeding the limit of 1 s", self.verify(cluster)["error"])
 
     def test_a_default_replaces_no_limit_but_that_of_a_nightly_backup(self):
         with Cluster(1) as cluster:
@@ -179,11 +179,11 @@ class Health(Case):
             snapshot = pathlib.Path(snapshots(self.archive)[0])
             forged = snapshot.read_bytes()[:-8].replace(b"genuine", b"forgery")
             snapshot.write_bytes(forged + struct.pack("<Q", crc64(forged)))
-            self.assertIn("other data than the cluster had", self.verify(cluster)["error"])
+            self.assertIn("does not match the cluster's digest", self.verify(cluster)["error"])
             self.assertEqual(backup_age(cluster), -1)
             with Archiver(cluster, self.archive, *FAST) as archiver:
                 until(lambda: "snapshot at index" in archiver.told(), 30, "a new snapshot")
-                until(lambda: "failed its verification" in backup_warning(cluster), 30, "only a verification ends it", 0.2)
+                until(lambda: "failed verification" in backup_warning(cluster), 30, "only a verification ends it", 0.2)
                 self.assertTrue(self.verify(cluster)["ok"])
                 self.assertEqual(backup_warning(cluster), "")
 
@@ -194,8 +194,8 @@ class Health(Case):
             self.backup(cluster)
             for path in files_of(self.archive).keys() - old.keys():
                 os.remove(path)
-            self.assertIn("lost its newest writes", self.verify(cluster)["error"])
-            self.assertIn("lost its newest writes", backup_warning(cluster))
+            self.assertIn("most recent writes are missing", self.verify(cluster)["error"])
+            self.assertIn("most recent writes are missing", backup_warning(cluster))
 
     def test_verify_refuses_the_archive_of_a_cluster_that_was_set_back(self):
         with Cluster(1) as cluster:
@@ -211,7 +211,7 @@ class Health(Case):
             shutil.move(earlier, node.data_dir)
             cluster.start()
             for _ in ("its log is shorter than the archive", "and then longer"):
-                self.assertIn("another history", self.verify(cluster).get("error", ""))
+                self.assertIn("diverged from the cluster's history", self.verify(cluster).get("error", ""))
                 self.assertIn("Nothing can be restored", backup_warning(cluster))
                 write(node, *["SET b new"] * 40)
 
@@ -249,7 +249,7 @@ class Rclone(Case):
             self.assertTrue(online(cluster, "backup", "verify", remote)["recorded"])
             self.assertRegex(cluster.nodes[0].raft()["raft_backup0"], "location=:crypt:raftkv$")
             self.assertNotIn(b"plaintext", b"".join(files_of(self.archive).values()))
-            self.assertIn("it begins after", offline("restore", remote, "--before_index", index, "--out", self.out)["error"])
+            self.assertIn("the oldest snapshot is at index", offline("restore", remote, "--before_index", index, "--out", self.out)["error"])
             self.assertEqual(os.listdir(scratch), [])
 
             largest = pathlib.Path(max(files_of(self.archive), key=os.path.getsize))
@@ -272,7 +272,7 @@ class Rclone(Case):
             (node,) = cluster.nodes
             old = archive_in(self.archive)
             outage.touch()
-            until(lambda: "cannot" in archiver.told(), 30, "the archiver notices the outage")
+            until(lambda: "could not" in archiver.told(), 30, "the archiver notices the outage")
             write(node, "SET a last-write")
 
             def is_spooled():
@@ -283,7 +283,7 @@ class Rclone(Case):
             shutil.rmtree(node.data_dir)
             cluster.start()
             until(lambda: "belong to a new cluster" in archiver.told(), 30, "the archiver notices the new cluster")
-            until(lambda: "waiting for the store" in archiver.told() or not is_spooled(), 30, "an upload has failed")
+            until(lambda: "waiting to upload" in archiver.told() or not is_spooled(), 30, "an upload has failed")
             outage.unlink()
             until(lambda: archiver.told().count("snapshot at index") == 2, 60, "the new cluster has a backup")
             self.assertEqual(self.restored(old)["keys"], 1)
@@ -293,10 +293,10 @@ class Rclone(Case):
             nodes = "{}:{}".format(*cluster.nodes[0].address)
             self.assertIn("apt install rclone", offline("backup", "--to", "s3://a/b", "--nodes", nodes, PATH="/nowhere")["error"])
             self.assertEqual(backup_warning(cluster), "", "a backup that could not begin is not expected")
-            self.assertIn("is not a location", cluster.run_cli("backup", "--to", "https://example.invalid/a").stderr)
+            self.assertIn("invalid location", cluster.run_cli("backup", "--to", "https://example.invalid/a").stderr)
             failed = online(cluster, "backup", "--to", "unknown:a")
-            self.assertRegex(failed["error"], "cannot list unknown:a: rclone: .*config")
-            self.assertIn("cannot list unknown:a", backup_warning(cluster))
+            self.assertRegex(failed["error"], "could not list unknown:a: rclone: .*config")
+            self.assertIn("could not list unknown:a", backup_warning(cluster))
         self.assertIn("apt install rclone", offline("backup", "list", "s3://a/b", PATH="/nowhere")["error"])
 
 

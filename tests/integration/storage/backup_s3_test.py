@@ -105,14 +105,14 @@ class S3(Case):
             verified = online(self.cluster, "backup", "verify", LOCATION)
             self.assertIn("The archive was not checked", verified["error"])
             for failed in (verified, offline("restore", LOCATION, "--out", self.out), offline("backup", "list", LOCATION)):
-                self.assertRegex(failed["error"], f"^cannot read {LOCATION}/.*503")
+                self.assertRegex(failed["error"], f"^could not read {LOCATION}/.*503")
                 self.assertNotRegex(failed["error"], "before_index|request id|:s3:")
             self.assertEqual(backup_warning(self.cluster), "")
         proxy.refuses = lambda *_: False
         self.assertEqual(online(self.cluster, "backup", "verify", LOCATION)["keys"], 1)
         self.s3.kill()
         error = offline("backup", "list", LOCATION, **self.s3.environment)["error"]
-        self.assertRegex(error, f"^cannot list {LOCATION}: rclone: .{{,170}}connection refused$")
+        self.assertRegex(error, f"^could not list {LOCATION}: rclone: .{{,170}}connection refused$")
         self.assertNotIn("http:", error)
 
     def test_no_write_is_lost_if_the_store_dies_during_uploads(self):
@@ -132,7 +132,7 @@ class S3(Case):
             archiver = self.archiver("--max_age", "3s")
         until(lambda: is_uploading(archiver, "snapshot-", 2 << 20), 60, "the upload of the snapshot")
         self.s3.kill()
-        until(lambda: "cannot" in backup_warning(self.cluster), 60, "the doctor names the error", 0.5)
+        until(lambda: "could not" in backup_warning(self.cluster), 60, "the doctor names the error", 0.5)
         self.assertEqual(backup_age(self.cluster), -1)
         self.s3.start()
         until(lambda: backup_age(self.cluster) >= 0, 120, "the snapshot has arrived", 0.2)
@@ -141,7 +141,7 @@ class S3(Case):
         until(lambda: is_uploading(archiver, "log-", 3 << 20), 60, "the upload of the log")
         self.s3.kill()
         index = write(self.node, *[f"SET k{i} 1" for i in range(50)])
-        until(lambda: " old, and only 3" in backup_warning(self.cluster), 60, "the age says so", 0.5)
+        until(lambda: " old, which exceeds its maximum age of 3" in backup_warning(self.cluster), 60, "the age says so", 0.5)
         self.s3.start()
         archiver.wait_for(index)
         self.assertEqual(len(archiver.periods()), 1, archiver.told())

@@ -114,7 +114,7 @@ class Continuous(Case):
         with Cluster(1, SHORT_LOG) as cluster, Archiver(cluster, self.archive) as archiver:
             node = cluster.nodes[0]
             self.assertIn("another backup is writing", self.backup(cluster)["error"])
-            self.assertRegex(cluster.run_cli("events").stdout, r"The user default at \S+ has read the log from index \d+")
+            self.assertRegex(cluster.run_cli("events").stdout, r"User default at \S+ read the log for a backup, starting at index \d+")
             archiver.process.send_signal(signal.SIGSTOP)
             cut_log(node)
             archiver.process.send_signal(signal.SIGCONT)
@@ -128,10 +128,10 @@ class Continuous(Case):
             cut_log(node)
             archiver.start()
             archiver.wait_for(applied(node))
-            self.assertIn("gap: no node has entry", archiver.told())
+            self.assertRegex(archiver.told(), r"a gap, because log entry \d+ is no longer available")
             self.assertEqual(len(archiver.periods()), 2)
             self.assertEqual(self.restored(self.archive)["keys"], 2)
-        self.assert_refused("there is a gap from entry", self.archive, "--before_index", lost + 1)
+        self.assert_refused("the log has a gap starting at entry", self.archive, "--before_index", lost + 1)
 
     def test_damage_in_the_open_segment_is_reported_and_the_next_archiver_goes_on(self):
         with Cluster(1) as cluster:
@@ -145,7 +145,7 @@ class Continuous(Case):
             segment.write_bytes(whole + whole[54:70])
             self.assertEqual(self.restored(self.archive)["keys"], 10, "an incomplete write is no damage")
             foreign = whole[:13] + b"0" * 40 + whole[53:]
-            for content, error in ((whole.replace(b"key9", b"key8"), "wrong checksum"), (foreign, "is not of the cluster")):
+            for content, error in ((whole.replace(b"key9", b"key8"), "invalid checksum"), (foreign, "belongs to a different cluster or shard")):
                 segment.write_bytes(content)
                 self.assert_refused(error + ".* --before_index", self.archive)
                 self.assertIn(error, offline("backup", "list", self.archive)["problems"][0])
@@ -166,14 +166,14 @@ class Continuous(Case):
             archiver.wait_for(1)
         new = offline("backup", "list", self.archive)
         self.assertEqual(new["earlier_archives"], [old["archive"]])
-        self.assert_refused(rf"(?s)2 clusters.*--from {old['archive']}  \(.*--from {new['archive']}  \(", self.archive)
+        self.assert_refused(rf"(?s)2 different clusters.*location to {old['archive']}.*location to {new['archive']}", self.archive)
         self.assertEqual(self.restored(old["archive"])["keys"], 20)
         self.assertEqual(self.restored(new["archive"])["keys"], 0)
         self.assertEqual(self.restored(self.archive, "--until", old["periods"][0]["last"]["time"])["keys"], 20)
 
     def test_the_archiver_goes_on_after_a_forced_new_cluster(self):
         # The new id is random, and almost surely sorts before this one.
-        with Cluster(1, [f"--cluster_id={'f' * 40}"]) as cluster, Archiver(cluster, self.archive, "--interval", "1s") as archiver:
+        with Cluster(1, [f"--shard_id={'f' * 40}"]) as cluster, Archiver(cluster, self.archive, "--interval", "1s") as archiver:
             node = cluster.nodes[0]
             write(node, "SET a 1")
             old = archive_in(self.archive)
@@ -191,7 +191,7 @@ class Continuous(Case):
             archiver = Archiver(cluster, self.archive)
             archiver.start()
             self.addCleanup(archiver.kill)
-            until(lambda: "trying again in 2 s" in archiver.told(), 30, "the second pause is longer")
+            until(lambda: "retrying in 2 s" in archiver.told(), 30, "the second pause is longer")
 
 
 class OneShot(Case):
@@ -240,14 +240,14 @@ class OneShot(Case):
             self.assertEqual(snapshots(), [old[1], new])
             self.assertEqual(self.restored(self.archive, "--before_index", old[2] + 2)["warnings"], [])
             os.rename(damaged + ".damaged", damaged)
-            self.assertIn("can't be used", self.restored(self.archive, "--before_index", old[2] + 2)["warnings"][0])
+            self.assertIn("could not use", self.restored(self.archive, "--before_index", old[2] + 2)["warnings"][0])
             self.assertEqual(cluster.run_cli("backup", "--to", self.archive, "--keep", "7").returncode, 2)
 
     def test_clusters_with_the_same_id_do_not_share_an_archive(self):
-        same_id = [f"--cluster_id={'a' * 40}"]
+        same_id = [f"--shard_id={'a' * 40}"]
         with Cluster(1, same_id) as cluster:
             first = self.backup(cluster)["archive"]
-            self.assertIn("is an archive itself", cluster.run_cli("backup", "--to", first).stderr)
+            self.assertIn("is itself an archive", cluster.run_cli("backup", "--to", first).stderr)
             began = int(cluster.nodes[0].raft()["raft_backup_first_time"])
         before = files_of(first)
         until(lambda: time.time() > began + 1, 10, "the next second")
@@ -269,7 +269,7 @@ class OneShot(Case):
             cluster.start()
             write(node, *["SET a 1"] * 20)
             before = files_of(self.archive)
-            self.assertIn("has another entry", self.backup(cluster, "--keep", "1s")["error"])
+            self.assertIn("and the archive differ at log entry", self.backup(cluster, "--keep", "1s")["error"])
             self.assertEqual(files_of(self.archive), before)
             self.assertEqual(node.raft()["raft_backup_age_seconds"], "-1")
 
@@ -321,7 +321,7 @@ class Restoring(Case):
     def test_a_mistaken_command_line_is_explained(self):
         for args, code, text in (
             (("backup", "list", self.segment / "below"), 1, "Check the location and the credentials"),
-            *((("backup", "--to", self.archive, flag, "1h"), 2, "need --follow") for flag in ("--snapshot_every", "--interval")),
+            *((("backup", "--to", self.archive, flag, "1h"), 2, "require --follow") for flag in ("--snapshot_every", "--interval")),
         ):
             done = subprocess.run([CLI, *args], capture_output=True, text=True)
             self.assertIn(text, done.stderr)
@@ -337,9 +337,9 @@ class Restoring(Case):
 
     def test_an_entry_of_another_history_or_of_a_newer_release_is_refused(self):
         self.put_last_entry(3, b"", time_us=1)
-        self.assert_refused("does not continue the state before it", self.archive)
+        self.assert_refused("is inconsistent with the preceding state", self.archive)
         self.put_last_entry(9, b"")
-        self.assert_refused("only a newer release knows", self.archive)
+        self.assert_refused("a type that requires a newer release", self.archive)
 
     def test_a_command_that_the_cluster_has_skipped_later_is_left_out(self):
         self.put_last_entry(3, bytes([3, self.flush, 1]))  # skip the first command of that entry
@@ -348,37 +348,37 @@ class Restoring(Case):
 
     def test_a_time_that_is_outside_or_unclear_is_refused(self):
         for moment, error in (
-            ("2001-01-01 00:00:00", "It begins at"),
-            ("2201-01-01T00:00:00Z", "Its last state before that"),
+            ("2001-01-01 00:00:00", "The earliest restorable time is"),
+            ("2201-01-01T00:00:00Z", "The closest earlier restore point"),
             ("2025-10-26 02:30:00", r"ambiguous.*02:30:00.000000\+02:00.*02:30:00.000000\+01:00"),
-            ("2025-03-30 02:30:00", "does not exist here"),
-            *((wrong, "is not a time") for wrong in ("2026-02-30 00:00:00", "2026-01-01", "2026-01-01 00:00:00 CET", "")),
+            ("2025-03-30 02:30:00", "does not exist in the local time zone"),
+            *((wrong, "invalid time") for wrong in ("2026-02-30 00:00:00", "2026-01-01", "2026-01-01 00:00:00 CET", "")),
         ):
             self.assert_refused(error, self.archive, "--until", moment, TZ="CET-1CEST,M3.5.0,M10.5.0/3")
-        self.assert_refused("it ends before entry", self.archive, "--before_index", 1000)
-        self.assert_refused("has no archive, and is not a data directory", self.home)
+        self.assert_refused("the log ends before entry", self.archive, "--before_index", 1000)
+        self.assert_refused("contains no archive, and is not a data directory", self.home)
         pathlib.Path(self.out).write_text("mine")
-        self.assert_refused("is there already", self.archive)
-        self.assertIn("use raftkv-cli import", offline("backup", "list", self.out)["error"])
+        self.assert_refused("already exists", self.archive)
+        self.assertIn("use 'raftkv-cli import'", offline("backup", "list", self.out)["error"])
 
     def test_a_damaged_truncated_foreign_or_missing_file_is_refused(self):
         whole = self.segment.read_bytes()
         for content, error in (
-            (whole.replace(b"k5", b"k6"), r"is damaged: entry \d+ has a wrong checksum"),
-            (whole[: whole.index(b"k5")], r"is damaged: entry \d+ is cut off"),
-            (b"", "is damaged"),
-            (whole[:13] + b"0" * 40 + whole[53:], "is not of the cluster"),
+            (whole.replace(b"k5", b"k6"), r"is corrupt: entry \d+ has an invalid checksum"),
+            (whole[: whole.index(b"k5")], r"is corrupt: entry \d+ is truncated"),
+            (b"", "is corrupt"),
+            (whole[:13] + b"0" * 40 + whole[53:], "belongs to a different cluster or shard"),
         ):
             self.segment.write_bytes(content)
             self.assert_refused(error, self.archive, *self.before_flush)
             self.assertRegex(offline("backup", "list", self.archive)["problems"][0], error)
             self.assertEqual(self.restored(self.archive)["keys"], 0, "the later snapshot does not need that file")
         self.segment.unlink()
-        self.assert_refused("there is a gap", self.archive, *self.before_flush)
+        self.assert_refused("the log has a gap", self.archive, *self.before_flush)
         self.assertRegex(subprocess.run([CLI, "backup", "list", self.archive], capture_output=True, text=True).stdout, r"gap +index")
         for path in glob.glob(self.archive + "/*.rdb"):
             os.truncate(path, 300)
-        self.assert_refused("can't be used", self.archive)
+        self.assert_refused("could not use", self.archive)
         self.assertEqual(offline("backup", "list", self.archive)["periods"], [])
 
 
@@ -392,7 +392,7 @@ class Flushes(Case):
             write(leader, "SET early 1", "SAVE")
             with leader.connect() as connection:
                 self.assertEqual(connection.pipeline([("SET", "last", "2"), ("FLUSHALL",), ("SET", "early", "new")]), ["OK"] * 3)
-            index = int(re.search(r"FLUSHALL by the client \S+ at log index (\d+)", cluster.run_cli("events").stdout).group(1))
+            index = int(re.search(r"FLUSHALL from client \S+ at log index (\d+)", cluster.run_cli("events").stdout).group(1))
             for _ in range(3):
                 write(leader, "SET cut 1")
                 for node in cluster.nodes:
@@ -417,7 +417,7 @@ class Flushes(Case):
             self.backup(cluster)
         text = subprocess.run([CLI, "backup", "list", self.archive], capture_output=True, text=True).stdout
         self.assertEqual(re.findall("FLUSH[A-Z]+", text), ["FLUSHALL", *["FLUSHDB"] * 998, "FLUSHALL"])
-        self.assertIn("5 flushes in the middle are not shown", text)
+        self.assertIn("(5 more omitted from the middle of this list)", text)
 
     def test_the_directory_is_only_read_and_a_crash_does_not_lose_the_state(self):
         with Cluster(1, SHORT_LOG) as cluster:
@@ -427,8 +427,8 @@ class Flushes(Case):
             node.kill()
             before = files_of(node.data_dir)
             self.assertEqual(self.restored(node.data_dir, "--before_index", index)["keys"], 1)
-            self.assert_refused("has not recorded whether the entries", node.data_dir)
-            self.assert_refused("has recorded only that the entries up to", node.data_dir, "--before_index", index + 1)
+            self.assert_refused("are not marked as committed on this node", node.data_dir)
+            self.assert_refused("are not yet marked as committed on this node", node.data_dir, "--before_index", index + 1)
             self.assertEqual(files_of(node.data_dir), before)
             cluster.start()
             cut_log(node)
@@ -495,7 +495,7 @@ class Flushes(Case):
                 write(node, "SET a 2")
             write(node, "SAVE")
             shutil.copytree(node.data_dir + "/snapshots", deposed + "/snapshots", dirs_exist_ok=True)
-        self.assert_refused("there is a gap", deposed, "--before_index", index + 1)
+        self.assert_refused("the log has a gap", deposed, "--before_index", index + 1)
         self.assertEqual(self.restored(deposed)["keys"], 1)
 
     def test_a_state_that_can_not_be_kept_does_not_stop_snapshots(self):
@@ -503,7 +503,7 @@ class Flushes(Case):
             node = cluster.nodes[0]
             pathlib.Path(node.data_dir, "flushes").write_text("not a directory")
             write(node, "SET a 1", "FLUSHALL", "SAVE")
-            self.assertIn("can't keep the state before the flush", " ".join(cluster.run_cli("events").stdout.split()))
+            self.assertIn("Could not save the data needed to undo the flush", " ".join(cluster.run_cli("events").stdout.split()))
 
 
 if __name__ == "__main__":

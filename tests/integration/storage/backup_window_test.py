@@ -32,11 +32,11 @@ class Window(unittest.TestCase):
         """Sends an archiver's report. A period is a pair of ages in days, and the log has one entry for each day."""
         oldest, continuous, end = (self.now_us - days * DAY_US for days in (periods[0][0], *periods[-1]))
         indexes = [10_000 - days for period in periods for days in period]
-        window = (oldest, continuous, keep_days * 86400, f"{archive}-{self.cluster.cluster_id()}", *indexes)
+        window = (oldest, continuous, keep_days * 86400, f"{archive}-{self.cluster.shard_id()}", *indexes)
         self.assertEqual(self.cluster.call("RAFT.BACKUP", "DONE", self.location, end, "", *window), 0)
 
     def assert_loss(self, reported):
-        self.assertEqual("has lost files" in backup_warning(self.cluster), reported)
+        self.assertEqual("is missing files" in backup_warning(self.cluster), reported)
         self.assertEqual(self.field("raft_backups_failing"), int(reported))
 
     def test_deleted_files_are_reported_until_they_are_back(self):
@@ -50,7 +50,7 @@ class Window(unittest.TestCase):
             for path in victims:
                 os.rename(path, f"{self.home}/{os.path.basename(path)}")
             self.back_up()
-            self.assertIn("has lost files", backup_warning(self.cluster))
+            self.assertIn("is missing files", backup_warning(self.cluster))
             self.assertEqual(self.field("raft_backups_failing"), 1)
             self.assertGreaterEqual(self.field("raft_backup_gaps"), gaps)
             for path in victims:
@@ -70,7 +70,7 @@ class Window(unittest.TestCase):
         self.report((1, 0), archive="second")
         self.assertEqual(backup_warning(self.cluster), "")
         self.report((0, 0), archive="second")
-        self.assertIn("has lost files", backup_warning(self.cluster))
+        self.assertIn("is missing files", backup_warning(self.cluster))
 
     def test_a_forced_cluster_does_not_count_the_archive_of_the_old_one(self):
         self.back_up()
@@ -137,7 +137,7 @@ class Window(unittest.TestCase):
             self.cluster.call("RAFT.BACKUP", "DONE", self.location, 2**62, problem)
             return backup_warning(self.cluster)
 
-        until(lambda: "has reported errors" in warning_after("cannot remove files"), 30, "the doctor warns")
+        until(lambda: "has been reporting errors" in warning_after("could not remove files"), 30, "the doctor warns")
         until(lambda: warning_after("") == "", 30, "the warning ends")
 
 

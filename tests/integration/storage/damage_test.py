@@ -122,7 +122,7 @@ class LostLog(unittest.TestCase):
             wiped.start()
             wiped.expected_to_end = True
             self.assertEqual(wiped.process.wait(timeout=20 * TIME_FACTOR), 1)
-            self.assertIn("/log is lost", log_of(wiped))
+            self.assertIn("/log is missing", log_of(wiped))
             leader.start()
             self.assertEqual(cluster.call("GET", "x"), b"new")
 
@@ -164,7 +164,7 @@ class OnlyCopy(unittest.TestCase):
                 node.start()
                 node.expected_to_end = True
                 self.assertEqual(node.process.wait(timeout=20 * TIME_FACTOR), 1)
-                self.assertRegex(log_of(node)[before:], "lost are entry [0-9]+; this node is the only voter")
+                self.assertRegex(log_of(node)[before:], "; could not recover entry [0-9]+; this node is the only voter")
                 self.assertEqual(os.path.getsize(path), size)
             flip(path, at)  # the data can be read again without this damage
             node.start()
@@ -180,7 +180,7 @@ class OnlyCopy(unittest.TestCase):
             for other in cluster.nodes:
                 other.expected_to_end = other is not node
             node.start()
-            until(lambda: "can't lead until the others have repaired it" in log_of(node), 20, "the notice")
+            until(lambda: "cannot become the leader until it has resynced" in log_of(node), 20, "the notice")
             until(node.answers, 20, f"{node} answers")
             kept = os.path.join(node.data_dir, "log.damaged")
             self.assertEqual(os.path.getsize(os.path.join(kept, os.path.basename(path))), size)
@@ -191,7 +191,7 @@ class OnlyCopy(unittest.TestCase):
             cluster.wait_caught_up(node)
             until(lambda: not os.path.exists(kept), 10, "it is repaired")
 
-    def begin_anew(self, cluster, node, written, report="LOST BY THAT: entry [0-9]+; "):
+    def begin_anew(self, cluster, node, written, report="LOST TO DAMAGE: entry [0-9]+; "):
         """Starts a new cluster with the data that are left on this node."""
         listen = (f"--listen={HOST}:{node.port}", f"--peer_listen={HOST}:{node.peer_port}")
         reported = force(node, *listen)
@@ -201,9 +201,9 @@ class OnlyCopy(unittest.TestCase):
         self.assertEqual(force(node, *listen).stdout, reported.stdout)
         done = force(node, *listen, "--yes_i_accept_data_loss")
         self.assertEqual(done.returncode, 0, done)
-        cluster.known_cluster_id = re.search(r"new cluster id +([0-9a-f]{40})", done.stdout).group(1)
+        cluster.known_shard_id = re.search(r"new shard ID +([0-9a-f]{40})", done.stdout).group(1)
         cluster.nodes = [node]
-        node.join = True  # it starts without --cluster and --cluster_id from now on
+        node.join = True  # it starts without --cluster and --shard_id from now on
         node.arguments = lambda: [one for one in Node.arguments(node) if one != "--join"]
         for _ in range(2):
             node.start()
@@ -241,7 +241,7 @@ class OnlyCopy(unittest.TestCase):
                 flip(path, os.path.getsize(path) // 2)
             refused = force(node, "--yes_i_accept_data_loss")
             self.assertEqual(refused.returncode, 1, refused)
-            self.assertIn("needs a snapshot", refused.stderr)
+            self.assertIn("requires a snapshot", refused.stderr)
             flip(files[1], os.path.getsize(files[1]) // 2)
             self.begin_anew(cluster, node, written, "last log index")
 
@@ -261,7 +261,7 @@ class OnlyCopy(unittest.TestCase):
             node.kill()
             refused = force(node, "--yes_i_accept_data_loss")
             self.assertEqual(refused.returncode, 1, refused)
-            self.assertIn("needs a snapshot", refused.stderr)
+            self.assertIn("requires a snapshot", refused.stderr)
 
     def test_a_log_that_was_never_compacted_needs_no_snapshot(self):
         with Cluster(1) as cluster:
@@ -270,7 +270,7 @@ class OnlyCopy(unittest.TestCase):
             path = save(cluster, node)
             node.kill()
             flip(path, os.path.getsize(path) // 2)
-            self.begin_anew(cluster, node, written, "LOST BY THAT: nothing")
+            self.begin_anew(cluster, node, written, "LOST TO DAMAGE: nothing")
 
     def test_a_salvage_does_not_reuse_the_log_of_one_that_has_crashed(self):
         with Cluster(1) as cluster:
@@ -313,7 +313,7 @@ class SnapshotOfAnotherRelease(unittest.TestCase):
                 node.start()
                 node.expected_to_end = True
                 self.assertEqual(node.process.wait(timeout=20 * TIME_FACTOR), 1)
-                self.assertIn("start the release that wrote it", log_of(node))
+                self.assertIn("Run the RaftKV release that wrote the file", log_of(node))
                 self.assertTrue(os.path.exists(newest))
             with open(newest, "wb") as file:
                 file.write(whole)

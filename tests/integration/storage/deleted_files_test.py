@@ -12,7 +12,7 @@ from tests.harness.cluster import ONE_LEADER, TIME_FACTOR, Cluster, main, until
 from tests.harness.pages import blocks_of
 from tests.harness.wire import ErrorReply
 
-REFUSAL = "MISCONF files in the data directory of this node were deleted"
+REFUSAL = "MISCONF writes are refused because files were deleted from this node's data directory"
 
 
 def delete(node, pattern):
@@ -74,7 +74,7 @@ class DeletedFiles(unittest.TestCase):
                 wait_noticed(node)
             self.assertFalse(os.path.exists(leader.data_dir), "nothing is written there unless somebody asks")
             self.assertIn(REFUSAL, leader.call("SET", "key", "refused"))
-            self.assertIn("Do not restart it", doctor_says(cluster, f"Files in the data directory of n{leader.id} were deleted"))
+            self.assertIn("Do not restart the node", doctor_says(cluster, f"Files in n{leader.id}'s data directory were deleted"))
 
             until(lambda: leader.raft()["raft_snapshot_index"] == "0", 5, "the leader misses its snapshot")
             (command,) = blocks_of("recovery.md", "When files were deleted")
@@ -98,7 +98,7 @@ class DeletedFiles(unittest.TestCase):
             self.assertEqual(node.call("SET", "key", value := b"x" * (33 << 20), timeout=60), "OK")
             delete_directory(node)
             until(lambda: isinstance(node.call("SET", "other", value, timeout=60), ErrorReply), 5, "a write is not acknowledged")
-            doctor_says(cluster, "Files in the data directory of n1 were deleted")
+            doctor_says(cluster, "Files in n1's data directory were deleted")
             dump = os.path.join(cluster.home, "dump.rdb")
             cluster.run_cli("export", "--node", "1", "--out", dump)  # reports the write in flight as missing
             self.assert_has_the_key(dump, value)
@@ -115,7 +115,7 @@ class DeletedFiles(unittest.TestCase):
                     return leader.pipeline([("SET", "key", "value"), ("WAIT", 2, 500)]) == ["OK", 1]
 
             until(has_stopped_storing, 5, f"{lost} acknowledges no more writes")
-            self.assertNotIn("network", doctor_says(cluster, f"Files in the data directory of n{lost.id} were deleted"))
+            self.assertNotIn("network", doctor_says(cluster, f"Files in n{lost.id}'s data directory were deleted"))
 
     def test_a_deleted_snapshot_is_taken_again(self):
         with Cluster(1, ["--log_tail_bytes=0"]) as cluster:
@@ -141,7 +141,7 @@ class DeletedFiles(unittest.TestCase):
             wait_noticed(node)
             self.assertIn(REFUSAL, node.call("SET", "key", "refused"))
             self.assertIn(REFUSAL, node.call("ACL", "SETUSER", "refused"))
-            doctor_says(cluster, "Files in the data directory of n1 were deleted")
+            doctor_says(cluster, "Files in n1's data directory were deleted")
 
             obstacle.rmdir()
             node.call("BGSAVE")  # spares the wait for the next attempt

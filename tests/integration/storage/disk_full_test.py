@@ -2,6 +2,7 @@
 acknowledged write may be missing. Each node has a small file system of its own, so this needs root."""
 
 import glob
+import itertools
 import os
 import re
 import shutil
@@ -181,9 +182,9 @@ class FreeingSpace(unittest.TestCase):
             self.assertEqual(node.call("FLUSHALL"), "OK")
             flush = node.raft()["raft_last_index"]
             take_the_room(node, leave=20 << 20)
-            until(lambda: "writes are refused. It holds" in doctor(cluster), 10, "the doctor says what fills the disk", 0.1)
-            self.assertRegex(doctor(cluster), r"It holds [\d.]+M in log.* once 384.00M are free.* CONFIG SET flush_keep_s 0")
-            self.assertIn("no room to keep the state before a flush", node.call("SAVE"))
+            until(lambda: "writes are refused. Disk usage:" in doctor(cluster), 10, "the doctor says what fills the disk", 0.1)
+            self.assertRegex(doctor(cluster), r"Disk usage: [\d.]+M in log.* once 384.00M of disk space is free.* 'CONFIG SET flush_keep_s 0")
+            self.assertIn("not enough disk space to keep the data needed to undo a flush", node.call("SAVE"))
 
             self.assertTrue(resize(node, cluster.disk_bytes))
             until(lambda: node.call("SAVE") == "OK", 10, "a snapshot")
@@ -214,7 +215,7 @@ class DiskFull(unittest.TestCase):
             pids = [node.process.pid for node in cluster.nodes]
             refusal = cluster.call("SET", "before:0", "full")
             self.assertIsInstance(refusal, ErrorReply)
-            self.assertTrue(refusal.startswith("MISCONF the disk of this node is full"), refusal)
+            self.assertTrue(refusal.startswith("MISCONF this node's disk is full"), refusal)
             self.check(cluster, written)
             for node in cluster.nodes:
                 os.remove(ballast(node))
@@ -229,6 +230,29 @@ class DiskFull(unittest.TestCase):
             cluster.kill_all()
             for node in cluster.nodes:
                 node.start()
+            cluster.wait_all()
+            self.check(cluster, written)
+
+    def test_a_start_on_a_full_disk_fails_temporarily(self):
+        with SmallDisks(1, flags=ONE_LEADER) as cluster:
+            node, written = cluster.nodes[0], {}
+            self.write(cluster, written, "before")
+            node.kill()
+            in_use, failed = node.data_dir, 0
+            # Each amount of free space makes another step fail. A node that can reuse its own files may still start.
+            for kib, new in itertools.product((0, 8, 16, 64, 2048), (True, False)):
+                node.data_dir = f"{in_use}-{kib}" if new else in_use
+                take_the_room(node, kib << 10)
+                node.start()
+                until(lambda: node.answers() or not node.alive(), 60, "the node starts or exits")
+                if node.alive():
+                    node.kill()
+                else:
+                    self.assertEqual(node.process.returncode, os.EX_TEMPFAIL, node.log_tail())
+                    failed += 1
+            self.assertGreater(failed, 1)
+            self.assertTrue(resize(node, cluster.disk_bytes))
+            node.start()
             cluster.wait_all()
             self.check(cluster, written)
 
@@ -278,7 +302,7 @@ class DiskFull(unittest.TestCase):
                 until(lambda: source.run_cli(*move, "--dry_run").returncode != 0, 10, "the dry run is refused")
                 for flags in (["--dry_run"], []):
                     refused = source.run_cli(*move, *flags)
-                    self.assertRegex(refused.stderr, "shard 1 .* too little disk space for writes")
+                    self.assertRegex(refused.stderr, "shard 1 .* does not have enough free disk space for the snapshot")
                     self.assertNotIn("attempt 2", refused.stdout + refused.stderr)
                 self.assertTrue(resize(source.nodes[0], 2 * DISK_BYTES))
                 until(lambda: source.run_cli(*move, "--dry_run").returncode == 0, 10, "the dry run passes")
@@ -301,7 +325,7 @@ class DiskFull(unittest.TestCase):
 
             def diagnosed():
                 report = cluster.run_cli("doctor").stdout
-                return f"The disk of n{full.id} is full" in report and "network" not in report
+                return f"The disk on n{full.id} is full" in report and "network" not in report
 
             until(moved, 15, "another node leads and takes writes")
             self.write(cluster, written, "meanwhile", 100)
@@ -389,7 +413,7 @@ class DiskFull(unittest.TestCase):
                 caught = self.take_the_room_while_a_table_file_is_written(leader, followers)
                 refusal = leader.call("SET", "before:0", "full")
                 self.assertIsInstance(refusal, ErrorReply)
-                self.assertTrue(refusal.startswith("MISCONF the disk of this node is full"), refusal)
+                self.assertTrue(refusal.startswith("MISCONF this node's disk is full"), refusal)
                 # Not on the leader: there a read waits for --disk_stall_ms if the hash of its key collides with that
                 # of a write in flight.
                 with caught.connect() as reader:

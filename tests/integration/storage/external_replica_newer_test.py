@@ -34,7 +34,7 @@ class Redis8(Follows, Followed):
         self.ours.call("RESTORE", "restored", 0, self.ours.call("DUMP", "s"))
         self.assert_equal_data(replica)
         port = replica.call("CONFIG", "GET", "port")[1].decode()
-        self.assertNotIn(f":{port} lacks", self.leader.log_tail(200))
+        self.assertNotRegex(self.leader.log_tail(200), f":{port} (is|may be) missing")
         replica.call("REPLICAOF", "NO", "ONE")
         for key in ("s", "copy", "restored"):
             retried = [replica.call("XADD", key, "IDMP", "producer", name, "*", "f", "v") for name in ("first", "second")]
@@ -49,7 +49,7 @@ class Redis8(Follows, Followed):
             replica = connect()
             self.catch_up(replica)
             self.assertEqual([one[1] for one in replica.call("FUNCTION", "LIST")], [b"own"])
-            self.wait_until_reported(replica, "lacks data: the function library 'valkey'")
+            self.wait_until_reported(replica, "is missing data: the function library 'valkey'")
             replica.call("REPLICAOF", "NO", "ONE")
 
 
@@ -63,9 +63,9 @@ class Valkey9(Follows, Followed):
         self.assert_equal_data(replica)
         entry = self.ours.call("XADD", "s", "IDMP", "producer", "first", "*", "f", "v")
         self.assert_equal_data(replica)
-        self.wait_until_reported(replica, "lacks data: a stream has state of XADD IDMP")
+        self.wait_until_reported(replica, "is missing data: a stream has idempotency state")
         self.ours.pipeline([("XGROUP", "CREATE", "s", "g", 0), ("XNACK", "s", "g", "FAIL", "IDS", 1, entry, "FORCE")])
-        self.wait_until_reported(replica, "XNACK has released")
+        self.wait_until_reported(replica, "released by XNACK")
 
     def test_what_it_lacks_of_a_restored_stream_is_reported(self):
         self.ours.call("XADD", "s", "IDMP", "producer", "first", "*", "f", "v")
@@ -74,10 +74,10 @@ class Valkey9(Follows, Followed):
         replica = self.start_replica()
         self.assert_equal_data(replica)
         port = replica.call("CONFIG", "GET", "port")[1].decode()
-        self.assertNotIn(f":{port} lacks", self.leader.log_tail(200))
+        self.assertNotRegex(self.leader.log_tail(200), f":{port} (is|may be) missing")
         self.assertEqual(self.ours.call("RESTORE", "restored", 0, payload), "OK")
         self.assert_equal_data(replica)
-        self.wait_until_reported(replica, "lacks data: a stream has state of XADD IDMP")
+        self.wait_until_reported(replica, "is missing data: a stream has idempotency state")
 
 
 if __name__ == "__main__":

@@ -59,7 +59,7 @@ class Redis7(Follows, Followed):
 
     def test_the_number_of_replicas_is_limited(self):
         readers = [self.following_reader() for _ in range(8)]
-        self.assertIn("serves 8 external replicas already", self.reader().psync())
+        self.assertIn("the maximum of 8 external replicas", self.reader().psync())
         readers[0].close()
         until(lambda: self.reader().psync().startswith("+FULLRESYNC"), 10, "there is room for another replica")
 
@@ -153,7 +153,7 @@ class Redis7(Follows, Followed):
         self.assertIn("(key 'h')", self.log_of(replica))
         self.assertEqual(replica.call("EXISTS", "mark", "beside"), 1)
         self.assertEqual(self.leader.info("stats")["sync_full"], syncs)
-        self.assertIn("is dropped: a hash has fields with TTLs", self.leader.log_tail())
+        self.assertIn("was dropped: a hash has fields with TTLs", self.leader.log_tail())
         until(lambda: newer.next_write() == f"HPEXPIREAT h {FAR} FIELDS 1 f", 20, "a newer replica gets the TTL", pause=0)
 
     def test_data_that_it_cannot_hold_are_refused_before_the_file(self):
@@ -162,8 +162,8 @@ class Redis7(Follows, Followed):
         self.ours.pipeline([("DEL", "h"), ("XADD", "x", "1-1", "f", "v"), ("XGROUP", "CREATE", "x", "g", 0)])
         self.assertEqual(self.ours.call("XNACK", "x", "g", "FAIL", "IDS", 1, "1-1", "FORCE"), 1)
         reader = self.reader()
-        self.assertRegex(reader.psync(), r"-ERR a stream has .* XNACK .* \(key 'x'\)")
-        self.assertIn("may try again in", self.reader(port=reader.port).psync())
+        self.assertRegex(reader.psync(), r"-ERR a stream has .* XNACK, .* \(key 'x'\)")
+        self.assertIn("s before retrying", self.reader(port=reader.port).psync())
 
     def test_a_redis_8_that_refuses_a_file_of_8_8_gets_an_older_one_at_once(self):
         self.ours.call("XADD", "x", "IDMP", "producer", "message", "*", "f", "v")
@@ -174,7 +174,7 @@ class Redis7(Follows, Followed):
         second = self.reader("capa", "rdb-channel-repl", port=first.port)
         self.assertRegex(second.psync(), "^.FULLRESYNC")
         self.assertEqual((second.file[:9], b"producer" in second.file), (b"REDIS0010", False))
-        until(lambda: f":{first.port} lacks data: a stream" in self.leader.log_tail(), 20, "the leader logs the loss")
+        until(lambda: f":{first.port} is missing data: a stream" in self.leader.log_tail(), 20, "the leader logs the loss")
 
     def test_a_replica_that_fails_to_load_its_file_must_pause(self):
         reader = self.following_reader()
@@ -182,7 +182,7 @@ class Redis7(Follows, Followed):
         reader.next_write()
         reader.close()
         until(lambda: self.leader.info("replication")["external_replicas"] == "0", 20, "the leader notices")
-        self.assertIn("it has not loaded its file", self.reader(port=reader.port).psync())
+        self.assertIn("did not load the RDB file", self.reader(port=reader.port).psync())
 
     def test_a_replica_that_stops_reading_is_dropped(self):
         limit = self.ours.call("CONFIG", "GET", "client-output-buffer-limit")
@@ -198,7 +198,7 @@ class Redis7(Follows, Followed):
             return self.leader.info("replication")["external_replicas"] == "1"
 
         until(dropped, 30, "the writes go on, and the replica is dropped", pause=0)
-        self.assertIn("more than 2097152 bytes behind", self.reader(port=stuck.port).psync())
+        self.assertIn("lag exceeds the limit of 2097152 bytes", self.reader(port=stuck.port).psync())
         stuck.writes_until_closed()
 
     def test_replicas_that_wait_in_a_large_value_take_no_memory_from_clients(self):
@@ -245,7 +245,7 @@ class Redis7(Follows, Followed):
             until(lambda: "NOPERM" in self.log_of(replica), 20, "the replica is refused")
             self.ours.call("ACL", "SETUSER", "replica", "+psync")
             self.assert_equal_data(replica)
-            self.assertRegex(leader.log_tail(), r"The user replica at \S+ has sent: PSYNC")
+            self.assertRegex(leader.log_tail(), r"User replica at \S+ sent: PSYNC")
             self.ours.call("ACL", "DELUSER", "replica")
             until(lambda: info(replica, "replication")["master_link_status"] == "down", 20, "the link ends with its user")
 

@@ -15,8 +15,8 @@ SERVERS = ("valkey-8.0", *WITH_FIELD_TTLS)
 # The files "...-unsupported.rdb" have what Redis 7.0 can't hold. These are the deadlines of the fields a and b.
 FIELD_TTLS = {"small-ttls": [-1, 4102444800000], "large-ttls": [4102444800000, -1]}
 REASONS = {
-    "array": "of the type array",
-    "vectors": "of the module vectorset",
+    "array": "of type array",
+    "vectors": "from module vectorset",
 }
 
 
@@ -106,7 +106,7 @@ class NewerServers(ClusterTestCase):
             for key in facts["unsupported"].keys() & REASONS.keys():
                 payload = facts["unsupported"][key]
                 reply = self.ours.call("RESTORE", key, 0, bytes.fromhex(payload))
-                self.assertEqual(reply, "ERR RaftKV can't hold keys " + REASONS[key], name)
+                self.assertEqual(reply, "ERR RaftKV cannot store keys " + REASONS[key], name)
                 refused.add(key)
             self.assertEqual(self.ours.call("DBSIZE"), 0)
         self.assertEqual(refused, set(REASONS))
@@ -137,8 +137,8 @@ class NewerServers(ClusterTestCase):
         path = os.path.join(self.enterContext(tempfile.TemporaryDirectory()), "export")
         self.cluster.run_cli("import", path_of("redis-8.8-unsupported.rdb"), "--skip_unsupported")
         refusal = self.cluster.run_cli("export", "--out", path, "--format", "valkey").stderr
-        self.assertRegex(refusal, r"1 stream \('released'\).*XCLAIM or XACK")
-        self.assertIn("only Redis 8.8 and later", self.cluster.run_cli("export", "--out", path).stderr)
+        self.assertRegex(refusal, r"1 stream \('released'\).*XCLAIM or acknowledge them with XACK")
+        self.assertIn("requires RaftKV, or Redis 8.8 or later", self.cluster.run_cli("export", "--out", path).stderr)
         self.ours.call("FLUSHALL")
         self.assertEqual(self.cluster.run_cli("import", path).returncode, 0)
         self.assertEqual(self.ours.call("XPENDING", "released", "g", "-", "+", 9), [[b"1-1", b"", -1, 1]])
@@ -170,7 +170,7 @@ class NewerServers(ClusterTestCase):
             self.assert_holds_field_ttls(self.ours, name)
 
     def test_a_file_with_unsupported_data_bootstraps_no_cluster(self):
-        self.assert_begins_no_cluster("redis-8.8", "key '.*': RaftKV can't hold keys.*--skip_unsupported")
+        self.assert_begins_no_cluster("redis-8.8", "key '.*': RaftKV cannot store keys.*--skip_unsupported")
 
     def assert_begins_no_cluster(self, name, error, *more_flags):
         data = os.path.join(self.enterContext(tempfile.TemporaryDirectory()), "data")

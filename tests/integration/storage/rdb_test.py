@@ -352,15 +352,13 @@ class Rdb(ClusterTestCase):
         leader = self.cluster.wait_leader(agreed=True)
         leader.call("SET", "k", "v")
         for node in self.cluster.nodes:
-            result = self.cluster.run_cli("snapshot", "--node", str(node.id), "--json")
-            self.assertEqual(result.returncode, 0, result.stdout + result.stderr)
-            facts = json.loads(result.stdout)
+            _, facts = self.export("--replace", "--node", str(node.id))
             self.assertEqual(facts["node"], node.id)
             raft = node.raft()
             self.assertEqual(facts["index"], int(raft["raft_snapshot_index"]))
             file = os.path.join(node.data_dir, "snapshots", f"snapshot-{facts['index']}-{facts['term']}.rdb")
             self.assertEqual(facts["bytes"], os.path.getsize(file))
-        self.assertIn(f"n{leader.id} ", self.cluster.run_cli("snapshot").stdout)
+        self.assertEqual(self.export("--replace")[1]["node"], leader.id)
 
     def test_a_dump_bootstraps_a_new_cluster_that_others_join(self):
         redis = self.redis()
@@ -414,7 +412,7 @@ class Rdb(ClusterTestCase):
             timeout=20 * TIME_FACTOR,
         )
         self.assertEqual(result.returncode, 1)
-        self.assertIn("the key 'other' is in database 3, but --databases=3", result.stderr)
+        self.assertIn("key 'other' is in database 3, but --databases=3", result.stderr)
         self.assertFalse(os.path.exists(data))
 
     def size(self):

@@ -115,7 +115,7 @@ class Recovery(unittest.TestCase):
             refusal = force(last)
             self.assertNotEqual(refusal.returncode, 0)
             self.assertIn("is in use by process", refusal.stderr)
-            old_id = cluster.cluster_id()
+            old_id = cluster.shard_id()
             for node in cluster.nodes:
                 node.kill()
             for node in cluster.nodes[1:]:
@@ -127,10 +127,10 @@ class Recovery(unittest.TestCase):
             self.assertIn(old_id, reported.stdout)
             done = force(last, *listen, "--yes_i_accept_data_loss")
             self.assertEqual(done.returncode, 0, done)
-            self.assertIn("Start it with its usual settings", done.stdout)
-            new_id = re.search(r"new cluster id +([0-9a-f]{40})", done.stdout).group(1)
+            self.assertIn("Start the node with its usual settings", done.stdout)
+            new_id = re.search(r"new shard ID +([0-9a-f]{40})", done.stdout).group(1)
             self.assertNotEqual(new_id, old_id)
-            cluster.known_cluster_id = new_id
+            cluster.known_shard_id = new_id
             cluster.nodes = [last]
             last.start()
             cluster.wait_all()
@@ -202,7 +202,7 @@ class Recovery(unittest.TestCase):
             check_everywhere(self, cluster, written)
             self.assertTrue(glob.glob(newest + ".damaged"))
             told = cluster.run_cli("events").stdout
-            self.assertRegex(told, f"n{node.id}.* has restarted itself, because the snapshot .* can't be used")
+            self.assertRegex(told, f"n{node.id}.* restarted itself because the snapshot .* could not be loaded")
 
     def test_a_damaged_write_ahead_log_is_refused_with_the_instruction(self):
         with Cluster(3) as cluster:
@@ -217,7 +217,7 @@ class Recovery(unittest.TestCase):
             node.start()
             node.expected_to_end = True
             self.assertEqual(node.process.wait(timeout=20 * TIME_FACTOR), 1)
-            self.assertIn("this node's vote and log can't be trusted", log_of(node))
+            self.assertIn("this node's vote and log cannot be trusted", log_of(node))
             self.assertIn("raftkv-cli members replace", log_of(node))
             check_at(self, cluster.wait_leader(), written)
 
@@ -287,13 +287,13 @@ class DamagedLog(unittest.TestCase):
             self.check_all_agree(cluster, written)
             text = log_of(node)
             self.assertIn("block checksum mismatch", text)
-            self.assertIn("this node can't lead until the others have repaired it", text)
+            self.assertIn("this node cannot become the leader until it has resynced", text)
             # The repair is durable, so the next start finds nothing to repair.
             node.kill()
             node.start()
             until(node.answers, 20, f"{node} answers")
             self.check_all_agree(cluster, written)
-            self.assertEqual(log_of(node).count("can't lead until the others have repaired it"), 1)
+            self.assertEqual(log_of(node).count("cannot become the leader until it has resynced"), 1)
 
     def test_a_leader_that_reads_a_damaged_entry_exits_and_is_repaired_at_its_next_start(self):
         # Entries are read from the disk only if they are needed and no longer in memory.
@@ -317,8 +317,8 @@ class DamagedLog(unittest.TestCase):
             self.assertEqual(leader.process.wait(timeout=20 * TIME_FACTOR), -signal.SIGABRT)
             self.assertRegex(
                 log_of(leader),
-                "raftkv: fatal: log entry [0-9]+ in .* can't be read: Corruption: block checksum mismatch.*"
-                "; start this node again: it gets its log back from the other voters",
+                "raftkv: fatal: could not read log entry [0-9]+ in .*: Corruption: block checksum mismatch.*"
+                "; restart this node to recover its log from the other voters",
             )
             # The two other nodes go on without this one, and the node that was behind catches up.
             self.assertEqual(cluster.call("SET", "goes", "on"), "OK")
@@ -328,7 +328,7 @@ class DamagedLog(unittest.TestCase):
             until(leader.answers, 20, f"{leader} answers")
             self.read_until_repaired(leader, written)
             self.check_all_agree(cluster, written)
-            self.assertIn("this node can't lead until the others have repaired it", log_of(leader))
+            self.assertIn("this node cannot become the leader until it has resynced", log_of(leader))
 
     def check_refused(self, node, fault):
         """The node ends with an instruction. It must do so again, because a supervisor may restart it many
@@ -338,7 +338,7 @@ class DamagedLog(unittest.TestCase):
             node.start()
             node.expected_to_end = True
             self.assertEqual(node.process.wait(timeout=20 * TIME_FACTOR), 1, fault)
-            self.assertIn("this node's vote and log can't be trusted", log_of(node)[before:], fault)
+            self.assertIn("this node's vote and log cannot be trusted", log_of(node)[before:], fault)
             self.assertIn("raftkv-cli members replace", log_of(node)[before:], fault)
 
     def test_a_node_without_its_vote_or_manifest_is_refused(self):
@@ -380,7 +380,7 @@ class DamagedLog(unittest.TestCase):
                     text = forced.stdout + forced.stderr
                     left = bool(log_files(node, "*.sst"))
                     empty = os.path.exists(log) and not left
-                    refusal = "holds no log" if empty else "this node's vote and log can't be trusted"
+                    refusal = "contains no log" if empty else "this node's vote and log cannot be trusted"
                     self.assertIn(refusal, text, fault)
                     self.assertEqual(forced.returncode, 0 if left else 1, fault)
                 self.assertEqual(cluster.call("SET", "goes", "on"), "OK")
@@ -419,11 +419,11 @@ class DamagedLog(unittest.TestCase):
                 os.truncate(glob.glob(os.path.join(log, "MANIFEST-*"))[0], end)
                 result = force(node, *listen)
                 text = result.stdout + result.stderr
-                if "this node's vote and log can't be trusted" in text:
+                if "this node's vote and log cannot be trusted" in text:
                     seen.add("refused")
-                elif "Use the directory of another node" in text:
+                elif "Use another node's data directory" in text:
                     seen.add("to be repaired")
-                elif "LOST BY THAT: entries 102 to 201" in text:
+                elif "LOST TO DAMAGE: entries 102 to 201" in text:
                     seen.add("told")
                 else:
                     self.assertIn(last, text, f"{end} of {size} bytes are left")

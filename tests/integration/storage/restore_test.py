@@ -30,7 +30,7 @@ class Restore(unittest.TestCase):
             old.call("SET", "later", "v", "EX", 3600)
             old.call("SET", "soon", "v", "PX", 1000)
             self.export(old, self.dump)
-            old_id = old.cluster_id()
+            old_id = old.shard_id()
         with Unstarted(3, [f"--import_rdb={self.dump}", "--digest_interval_s=1"]) as cluster:
             one, two, three = cluster.nodes
             three.flags = [f"--import_rdb={other}"]
@@ -38,15 +38,15 @@ class Restore(unittest.TestCase):
                 node.start()
             until(one.answers, 20, "n1 answers")
             with open(other, "rb") as file:
-                refusal = f"node 3 has SHA-256 {hashlib.sha256(file.read()).hexdigest()}"
+                refusal = f"node 3: SHA-256 {hashlib.sha256(file.read()).hexdigest()}"
             until(lambda: refusal in readiness(one)[1], 20, "the file that differs is named")
-            self.assertIn("need the same file", cluster.run_cli("doctor").stdout)
+            self.assertIn("must use the same --import_rdb file", cluster.run_cli("doctor").stdout)
             three.kill()
             three.flags = []
             three.start()
-            until(lambda: all("begins with" in node.log_tail(999) for node in cluster.nodes), 30, "all import")
+            until(lambda: all("] imported " in node.log_tail(999) for node in cluster.nodes), 30, "all import")
             leader = cluster.wait_all()
-            self.assertNotEqual(cluster.cluster_id(), old_id)
+            self.assertNotEqual(cluster.shard_id(), old_id)
             until(lambda: cluster.call("DBSIZE") == 2, 20, "the key expires")
             self.assertEqual(cluster.call("FCALL", "one", 0), 1)
             self.assertEqual(cluster.call("ACL", "USERS"), [b"app", b"default"])
@@ -79,7 +79,7 @@ class Restore(unittest.TestCase):
                     return False
 
             until(alive, 20, "/livez answers")
-            self.assertEqual(readiness(node), (503, "not ready: it is reading the file in --import_rdb\n"))
+            self.assertEqual(readiness(node), (503, "not ready: reading the --import_rdb file\n"))
 
 
 if __name__ == "__main__":

@@ -126,7 +126,7 @@ void BackupWorld::judge_report(uint64_t process, const std::vector<std::string>&
     fail("the newest state does not restore, but " + claim);
   if (!report.window) return;
   // The cluster compares a window only with earlier ones of the same archive.
-  if (arguments[kPeriodsAt - 1] != storage::archive_folder_name(1, kClusterId))
+  if (arguments[kPeriodsAt - 1] != storage::archive_folder_name(1, kShardId))
     fail("the archive is not named, but " + claim);
   // The window assumes that older files are intact.
   const Restorable named = restorable_for(process, Judged::kByName);

@@ -56,7 +56,7 @@ client::ClusterStatus LogCluster::status() const {
     seen.role = leads(number) ? "leader" : "follower";
     // A node notices late that it is cut off.
     seen.leader_id = status.leader_id;
-    seen.cluster_id = kClusterId;
+    seen.shard_id = kShardId;
     seen.commit_index = seen.applied_index = seen.last_index = nodes_[number].last;
     seen.digests.last_index = seen.digests.last_ok_index = last_check(seen.last_index);
     seen.first_backup_time = max_ages_.empty() ? 0 : 1;
@@ -66,7 +66,7 @@ client::ClusterStatus LogCluster::status() const {
 }
 
 client::LogPart LogCluster::read(uint16_t node, raft::Index index, size_t entries) const {
-  client::LogPart part{kClusterId, nodes_[node].first, nodes_[node].last, ""};
+  client::LogPart part{kShardId, nodes_[node].first, nodes_[node].last, ""};
   for (; index >= part.first && index <= part.last && entries-- > 0; ++index) {
     storage::append_archive_record(entry(index), part.records);
   }

@@ -12,7 +12,7 @@
 
 namespace raftkv::sim::backup {
 
-inline const std::string kClusterId(40, 'c');
+inline const std::string kShardId(40, 'c');
 
 // Never 0.
 uint64_t digest_after(uint64_t digest, const raft::Entry& entry);

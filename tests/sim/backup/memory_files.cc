@@ -154,7 +154,7 @@ class MemoryWriter final : public storage::ArchiveOutput {
     }
     if (!is_spool()) world_.lock_owner = process_.id();
     folder_.try_emplace(std::string(storage::kArchiveFile),
-                        std::make_shared<File>(storage::archive_marker(kClusterId)));
+                        std::make_shared<File>(storage::archive_marker(kShardId)));
     for (const auto& [name, file] : Folder(folder_)) {
       const auto segment = storage::parse_segment_name("", name);
       if (!segment || !segment->open) continue;
@@ -178,7 +178,7 @@ class MemoryWriter final : public storage::ArchiveOutput {
       file_ = folder_[storage::segment_name(first, 0)] = std::make_shared<File>();
       first_ = first;
       offset_ = 0;
-      bytes.insert(0, storage::segment_header(kClusterId));
+      bytes.insert(0, storage::segment_header(kShardId));
     }
     if (effect == Effect::kPartial) bytes.resize(world_.random.below(bytes.size()));
     if (const uint64_t room = free_bytes(); bytes.size() > room) {

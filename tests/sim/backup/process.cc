@@ -15,7 +15,7 @@ Result<client::BackupOutcome> Process::back_up() {
   plan.notify = [this](const std::string& text) {
     if (crashed_) return;
     world_.trace(fmt::format("{}: {}", id_, text));
-    if (text.starts_with("gap:")) ++world_.counts["gaps in the log"];
+    if (text.starts_with("the archive will have a gap")) ++world_.counts["gaps in the log"];
   };
   const auto outcome = client::run_backup(plan, *this);
   RAFTKV_CHECK(threads_ == 0, "no thread outlasts its archiver");
@@ -36,8 +36,7 @@ Result<> Process::verify() {
 }
 
 Result<server::Survey> Process::list() {
-  const Files files =
-      *open_files(world_.plan.location / storage::archive_folder_name(1, kClusterId));
+  const Files files = *open_files(world_.plan.location / storage::archive_folder_name(1, kShardId));
   const auto listing = RAFTKV_TRY(files->list());
   if (listing.empty()) return std::unexpected("there is no archive");
   const Time began = now();

@@ -39,12 +39,11 @@ class Process final : public client::BackupPorts {
   Result<client::ReadLog> open_log(const Address& node) override;
   Result<client::ExportOutcome> export_snapshot(const client::ExportPlan& plan,
                                                 const client::ExportProgress& progress) override;
-  Result<> check_other_shards(const client::BackupPlan& plan,
-                              const std::string& cluster_id) override;
+  Result<> check_other_shards(const client::BackupPlan& plan, const std::string& shard_id) override;
   Result<Files> open_files(const storage::Location& location) override;
   Result<Files> open_spool() override;
-  Result<std::unique_ptr<storage::ArchiveOutput>> open_writer(
-      const std::string& directory, const std::string& cluster_id) override;
+  Result<std::unique_ptr<storage::ArchiveOutput>> open_writer(const std::string& directory,
+                                                              const std::string& shard_id) override;
   Result<client::TrialRestore> try_restore(const storage::Location& archive) override;
 
  private:

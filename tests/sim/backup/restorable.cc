@@ -40,7 +40,7 @@ Result<uint64_t> snapshot_digest_of(std::string_view bytes) {
 
 std::pair<raft::Index, bool> scan_segment(const storage::Segment& segment, std::string_view bytes) {
   raft::Index last = segment.first - 1;
-  const auto read = storage::read_segment(segment, bytes, kClusterId, [&last](const auto& entry) {
+  const auto read = storage::read_segment(segment, bytes, kShardId, [&last](const auto& entry) {
     last = entry.index;
     return true;
   });
@@ -50,7 +50,7 @@ std::pair<raft::Index, bool> scan_segment(const storage::Segment& segment, std::
 bool is_damaged(const std::string& name, std::string_view bytes) {
   if (const auto segment = storage::parse_segment_name("", name))
     return !scan_segment(*segment, bytes).second;
-  if (name == storage::kArchiveFile) return bytes != storage::archive_marker(kClusterId);
+  if (name == storage::kArchiveFile) return bytes != storage::archive_marker(kShardId);
   return name.ends_with(".rdb") && !snapshot_digest_of(bytes);
 }
 
@@ -72,7 +72,7 @@ Restorable::Restorable(const LogCluster& cluster, const FileViews& files, Judged
         entries.at(i) = cluster.entry(i);
     } else if (segment) {
       // The entries before any damage count.
-      std::ignore = storage::read_segment(*segment, bytes, kClusterId, [&](const auto& entry) {
+      std::ignore = storage::read_segment(*segment, bytes, kShardId, [&](const auto& entry) {
         entries.at(entry.index) = entry;
         return true;
       });

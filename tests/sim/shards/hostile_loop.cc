@@ -57,22 +57,22 @@ void HostileLoop::node_ends(const SimNode& node) {
 
 void HostileLoop::plan(Random& random) {
   end_move();
-  if (deployment_.joined < 2) return;
-  const uint32_t leaving = deployment_.leaving;
+  if (sharded_.joined < 2) return;
+  const uint32_t leaving = sharded_.leaving;
   const bool drains = leaving != 0 && random.chance(0.7);
   const auto any_block =
       static_cast<uint16_t>(random.below(kSlotCount / kBlockSlots) * kBlockSlots);
-  client::SlotMove plan{.from = drains ? leaving : deployment_.decided.at(any_block).shard,
-                        .to = static_cast<uint32_t>(random.between(1, deployment_.joined))};
-  if (plan.to == plan.from) plan.to = plan.from % deployment_.joined + 1;
+  client::SlotMove plan{.from = drains ? leaving : sharded_.decided.at(any_block).shard,
+                        .to = static_cast<uint32_t>(random.between(1, sharded_.joined))};
+  if (plan.to == plan.from) plan.to = plan.from % sharded_.joined + 1;
   const double share = drains ? 1 : 0.6;
   for (uint16_t slot = 0; slot < kSlotCount; slot += kBlockSlots) {
-    if (deployment_.decided.at(slot).shard == plan.from && random.chance(share))
+    if (sharded_.decided.at(slot).shard == plan.from && random.chance(share))
       plan.slots.add({slot, static_cast<uint16_t>(slot + kBlockSlots - 1)});
   }
   if (plan.from == 0 || plan.slots.empty()) return;
   move_ = {.plan = plan,
-           .map = deployment_.decided,
+           .map = sharded_.decided,
            .timeout_us = kMoverTimeoutsUs[random.below(std::size(kMoverTimeoutsUs))],
            .overlooks_movers = random.chance(habits_.overlooks_movers)};
   const milliseconds timeout = in_ms(move_.timeout_us);
@@ -81,8 +81,8 @@ void HostileLoop::plan(Random& random) {
 }
 
 void HostileLoop::step_mover() {
-  Random& random = deployment_.world.random();
-  const uint64_t now_us = deployment_.world.now_us();
+  Random& random = sharded_.world.random();
+  const uint64_t now_us = sharded_.world.now_us();
   move_.seen.now = in_ms(now_us);
   Result<client::MoverAction> action = mover_->next(move_.seen);
   if (action && action->kind == ActionKind::kDone) check_target_serves();
@@ -90,12 +90,12 @@ void HostileLoop::step_mover() {
   // So the next move often begins before the target has heard of this one.
   const bool has_handed_off = std::exchange(move_.has_just_handed_off, false);
   if (random.chance(has_handed_off ? 0.5 : habits_.dies)) {
-    ++deployment_.totals.dead_movers;
+    ++sharded_.totals.dead_movers;
     return end_move();
   }
   move_.action = *std::move(action);
   move_.next_read = 1;
-  deployment_.totals.repeated_attempts += !move_.action.warning.empty();
+  sharded_.totals.repeated_attempts += !move_.action.warning.empty();
   if (move_.action.kind == ActionKind::kCopySnapshot)
     link_ = {.token = move_.action.token, .ignores_end = random.chance(0.5)};
   wake_us_ = now_us + std::min<uint64_t>(move_.action.delay.count() * 1000, kMoverDelayUsMax);
@@ -106,7 +106,7 @@ void HostileLoop::step_mover() {
 }
 
 void HostileLoop::complete(Result<int64_t> result) {
-  if (move_.action.kind == ActionKind::kReadAll && move_.next_read++ < deployment_.joined) return;
+  if (move_.action.kind == ActionKind::kReadAll && move_.next_read++ < sharded_.joined) return;
   move_.seen.result = std::move(result);
   step_mover();
 }
@@ -114,15 +114,15 @@ void HostileLoop::complete(Result<int64_t> result) {
 void HostileLoop::end_move() {
   mover_.reset();
   feed_.reset();
-  wake_us_ = deployment_.world.now_us() + deployment_.world.random().below(kMoverRestUsMax);
+  wake_us_ = sharded_.world.now_us() + sharded_.world.random().below(kMoverRestUsMax);
 }
 
 // By now another mover may have taken the slots away again.
 void HostileLoop::check_target_serves() {
-  ++deployment_.totals.finished_moves;
+  ++sharded_.totals.finished_moves;
   for (uint16_t slot = 0; slot < kSlotCount; slot += kBlockSlots) {
     if (move_.plan.slots.contains(slot) &&
-        deployment_.owned_epochs[{move_.plan.to, slot}] <= move_.map.at(slot).epoch) {
+        sharded_.owned_epochs[{move_.plan.to, slot}] <= move_.map.at(slot).epoch) {
       return fail_(
           fmt::format("a mover is done, but shard {} has not got slot {}", move_.plan.to, slot));
     }
@@ -156,7 +156,7 @@ Pipeline HostileLoop::next(Random& random) {
   } else if (kind == ActionKind::kCloseLink) {
     feed_.reset();
     complete(0);
-  } else if (deployment_.world.now_us() >= deadline_us_) {
+  } else if (sharded_.world.now_us() >= deadline_us_) {
     complete(make_error(ErrorCode::kTimedOut, "timed out"));
   } else if (kind == ActionKind::kRead || kind == ActionKind::kFind ||
              kind == ActionKind::kReadAll) {
@@ -177,14 +177,14 @@ Pipeline HostileLoop::next(Random& random) {
 
 Step HostileLoop::read() {
   const auto replied = [this, shard = shard(),
-                        asked_us = deployment_.world.now_us()](const Reply& reply) {
+                        asked_us = sharded_.world.now_us()](const Reply& reply) {
     client::ShardReport& report = move_.seen.reports[shard];
     report = client::parse_shard_report(as_client_reply(reply), in_ms(asked_us) - kClockBlur,
-                                        in_ms(deployment_.world.now_us()) + kClockBlur)
+                                        in_ms(sharded_.world.now_us()) + kClockBlur)
                  .value();
     if (move_.overlooks_movers) hide_other_movers(report);
     // After a handoff, this must not give the target the slots.
-    if (shard == move_.plan.from && deployment_.world.random().chance(0.1)) {
+    if (shard == move_.plan.from && sharded_.world.random().chance(0.1)) {
       stray_ = {
           move_.plan.to,
           {.args = {"RAFT.SHARD", "LEARN", report.record.topology.encode()}, .takes_errors = true}};
@@ -227,20 +227,20 @@ Step HostileLoop::pause() {
 Step HostileLoop::hand_off() {
   const auto compare_keys = [this](SimNode& source) {
     keys_equal_.reset();
-    SimNode* const target = deployment_.current_leader(move_.plan.to);
+    SimNode* const target = sharded_.current_leader(move_.plan.to);
     if (target == nullptr) return;
     const data::TimeMs now = source.replica().consensus().log_now_ms();
     keys_equal_ = test::digest_of_slots(source.replica().state(), move_.plan.slots, now) ==
                   test::digest_of_slots(target->replica().state(), move_.plan.slots, now);
   };
   const auto replied = [this](const Reply& reply) -> std::string {
-    SimCluster::Totals& totals = deployment_.totals;
+    SimCluster::Totals& totals = sharded_.totals;
     ++(reply.is_error() ? totals.refused_handoffs : totals.handoffs);
     if (!reply.is_error()) {
       if (!keys_equal_.value_or(true)) return "source and target had different keys at a handoff";
       move_.has_just_handed_off = true;
       totals.compared_handoffs += keys_equal_.has_value();
-      if (deployment_.world.random().chance(0.3)) {
+      if (sharded_.world.random().chance(0.3)) {
         stray_ = {move_.plan.to,
                   {.args = next_batch(), .replied = check_batch_reply, .takes_errors = true}};
       }
@@ -309,7 +309,7 @@ void HostileLoop::after_batch() {
   ++link_.sequence;
   old_batch_ = std::exchange(link_.open_batch, {});
   if (lacks_writes()) return;
-  move_.seen.link = {.caught_up = deployment_.world.random().chance(0.7),
+  move_.seen.link = {.caught_up = sharded_.world.random().chance(0.7),
                      .replication_id = feed_->replication_id(),
                      .offset = feed_->offset()};
   complete(0);

@@ -10,7 +10,7 @@
 #include <utility>
 
 #include "client/shards/core/mover.h"
-#include "tests/sim/shards/deployment.h"
+#include "tests/sim/shards/sharded_cluster.h"
 #include "tests/support/slot_feed.h"
 
 namespace raftkv::sim {
@@ -24,12 +24,12 @@ class HostileLoop final : public Workload {
     double skips_pause = 0;       // at each handoff
     double overlooks_movers = 0;  // for each move: the others' imports look dead, or are hidden
   };
-  HostileLoop(Deployment& deployment, Habits habits, std::function<void(std::string)> fail)
-      : deployment_(deployment), habits_(habits), fail_(std::move(fail)) {}
+  HostileLoop(ShardedCluster& sharded, Habits habits, std::function<void(std::string)> fail)
+      : sharded_(sharded), habits_(habits), fail_(std::move(fail)) {}
 
   Pipeline next(Random& random) override;
   uint32_t shard() const override;
-  bool sleeps() const override { return deployment_.world.now_us() < wake_us_; }
+  bool sleeps() const override { return sharded_.world.now_us() < wake_us_; }
   void node_ends(const SimNode& node);
 
  private:
@@ -73,7 +73,7 @@ class HostileLoop final : public Workload {
   void after_batch();
   bool lacks_writes() const { return feed_->offset() < move_.action.offset; }
 
-  Deployment& deployment_;
+  ShardedCluster& sharded_;
   const Habits habits_;
   const std::function<void(std::string)> fail_;
   uint64_t wake_us_ = 0;

@@ -7,8 +7,8 @@
 
 namespace raftkv::sim {
 
-Operator::Operator(Deployment& deployment, uint32_t founders, bool removes)
-    : deployment_(deployment), founders_(founders), removes_(removes) {
+Operator::Operator(ShardedCluster& sharded, uint32_t founders, bool removes)
+    : sharded_(sharded), founders_(founders), removes_(removes) {
   for (uint32_t number = 1; number <= founders; ++number)
     topology_.shards[number] = describe_shard(number);
   for (uint16_t slot = 0; slot < kSlotCount; slot += kBlockSlots) {
@@ -18,25 +18,25 @@ Operator::Operator(Deployment& deployment, uint32_t founders, bool removes)
 }
 
 ShardInfo Operator::describe_shard(uint32_t number) const {
-  const SimCluster& cluster = deployment_.at(number);
+  const SimCluster& cluster = sharded_.at(number);
   const SimNode& any = *cluster.nodes().front();
-  ShardInfo info{.grant = grant_of(number), .cluster_id = any.cluster_id()};
+  ShardInfo info{.grant = grant_of(number), .shard_id = any.shard_id()};
   for (const server::Member& member : server::members_of(cluster.membership()))
     info.nodes.push_back(server::shard_node_of(any.reached(member)));
   return info;
 }
 
 uint32_t Operator::shard() const {
-  if (stage_ == Stage::kRemove) return deployment_.leaving;
-  return stage_ == Stage::kJoin || stage_ == Stage::kOffer ? deployment_.joined + 1 : 1;
+  if (stage_ == Stage::kRemove) return sharded_.leaving;
+  return stage_ == Stage::kJoin || stage_ == Stage::kOffer ? sharded_.joined + 1 : 1;
 }
 
 bool Operator::sleeps() const {
-  return deployment_.world.now_us() < wake_us_ || shard() == 0;
+  return sharded_.world.now_us() < wake_us_ || shard() == 0;
 }
 
 void Operator::rest(uint64_t us_max) {
-  wake_us_ = deployment_.world.now_us() + deployment_.world.random().below(us_max);
+  wake_us_ = sharded_.world.now_us() + sharded_.world.random().below(us_max);
 }
 
 Pipeline Operator::next(Random&) {
@@ -70,7 +70,7 @@ Step Operator::grant() {
 Step Operator::read_state() {
   return {.args = {"RAFT.SHARD", "STATE"}, .replied = [this](const Reply& reply) {
             const ShardRecord record = record_in(reply);
-            const uint32_t added = deployment_.joined + 1;
+            const uint32_t added = sharded_.joined + 1;
             topology_ = record.topology;
             shared_version_ = record.shared_version;
             topology_.shards.try_emplace(
@@ -82,12 +82,12 @@ Step Operator::read_state() {
 }
 
 void Operator::joined() {
-  const uint32_t count = ++deployment_.joined;
-  deployment_.totals.added_shards += count > founders_;
+  const uint32_t count = ++sharded_.joined;
+  sharded_.totals.added_shards += count > founders_;
   shared_version_ = 1;
   if (count < founders_) return;
-  stage_ = count < deployment_.size() ? Stage::kReadTopology : Stage::kRemove;
-  if (stage_ == Stage::kRemove && removes_) deployment_.leaving = count;
+  stage_ = count < sharded_.size() ? Stage::kReadTopology : Stage::kRemove;
+  if (stage_ == Stage::kRemove && removes_) sharded_.leaving = count;
   rest(1'000'000);
 }
 
@@ -98,8 +98,8 @@ Step Operator::remove() {
               [this](const Reply& reply) {
                 rest(200'000);
                 if (reply.is_error()) return std::string();
-                ++deployment_.totals.removed_shards;
-                if (--deployment_.leaving == 1) deployment_.leaving = 0;
+                ++sharded_.totals.removed_shards;
+                if (--sharded_.leaving == 1) sharded_.leaving = 0;
                 return std::string();
               },
           .takes_errors = true};

@@ -1,4 +1,4 @@
-// The properties of a simulated deployment that follow from its seed.
+// The properties of a simulated sharded cluster that follow from its seed.
 #include <fmt/format.h>
 
 #include "tests/sim/narrow_worlds.h"

@@ -35,16 +35,16 @@ std::unique_ptr<Workload> sharded(Args&&... args) {
 }  // namespace
 
 ShardWorld::ShardWorld(uint64_t seed, ShardProfile profile)
-    : profile_(std::move(profile)), deployment_(seed) {
+    : profile_(std::move(profile)), sharded_(seed) {
   for (const Profile& shard : profile_.shards)
-    watch(*deployment_.clusters.emplace_back(std::make_unique<SimCluster>(world_, shard)));
+    watch(*sharded_.clusters.emplace_back(std::make_unique<SimCluster>(world_, shard)));
   const SimClient::Character tool{.think_us_max = 4'000};
   add_client(
-      workloads_of(std::make_unique<Operator>(deployment_, profile_.founders, profile_.removes)),
+      workloads_of(std::make_unique<Operator>(sharded_, profile_.founders, profile_.removes)),
       tool);
   for (const HostileLoop::Habits& habits : profile_.movers) {
-    auto mover = std::make_unique<HostileLoop>(deployment_, habits,
-                                               std::bind_front(&ShardWorld::fail, this));
+    auto mover =
+        std::make_unique<HostileLoop>(sharded_, habits, std::bind_front(&ShardWorld::fail, this));
     movers_.push_back(mover.get());
     add_client(workloads_of(std::move(mover)), tool);
   }
@@ -67,7 +67,7 @@ void ShardWorld::watch(SimCluster& cluster) {
 SimClient& ShardWorld::add_client(Workloads workloads, SimClient::Character character) {
   std::vector<SimNode*> nodes;
   std::vector<const Safety*> safety;
-  for (const auto& cluster : deployment_.clusters) {
+  for (const auto& cluster : sharded_.clusters) {
     safety.push_back(&cluster->safety());
     for (const auto& node : cluster->nodes()) nodes.push_back(node.get());
   }
@@ -95,7 +95,7 @@ void ShardWorld::add_programs() {
   add(workloads_of(sharded<Accounts>(1)), {.think_us_max = 500'000});
   add(workloads_of(sharded<Counters>(counters_, keys, true, true)),
       {.stays_anywhere = true, .wanders = 0.2, .think_us_max = 50'000});
-  add(workloads_of(std::make_unique<ShardedOnce>(once_, keys, deployment_.totals.wrong_shards)),
+  add(workloads_of(std::make_unique<ShardedOnce>(once_, keys, sharded_.totals.wrong_shards)),
       thinking(80'000));
   for (int i = 0; profile_.queue && i < 2; ++i)
     add(workloads_of(sharded<Consumer>(queue_)), thinking(50'000));
@@ -111,21 +111,21 @@ void ShardWorld::add_programs() {
 
 void ShardWorld::set_verbose() {
   trace_.turn_on();
-  for (auto& cluster : deployment_.clusters) cluster->set_verbose();
+  for (auto& cluster : sharded_.clusters) cluster->set_verbose();
 }
 
 // --- the network between the shards --------------------------------------------------------------
 
 // A node that is cut off from its own shard still reaches the others.
 void ShardWorld::route(const SimNode& from, const ShardNode& to, std::string envelope) {
-  ++deployment_.totals.shard_messages;
+  ++sharded_.totals.shard_messages;
   const auto has_host = [&to](const Profile& shard) { return shard.node.host == to.peer_host; };
   const uint32_t shard = std::ranges::find_if(profile_.shards, has_host)->node.options.shard;
   Random& random = world_.random();
   if (cut_.contains({from.shard(), shard}) || (faults_on_ && random.chance(profile_.loss))) return;
   uint64_t delay_us = random.between(20, profile_.delay_us_max);
   if (faults_on_ && random.chance(profile_.late)) delay_us += random.below(kLateMessageUsMax);
-  SimNode* const node = deployment_.at(shard).nodes().at(to.id - 1).get();
+  SimNode* const node = sharded_.at(shard).nodes().at(to.id - 1).get();
   world_.after(delay_us, [node, envelope = std::move(envelope)] {
     node->enqueue([node, envelope] { node->replica().on_shard_message(envelope); });
   });
@@ -137,8 +137,8 @@ void ShardWorld::partition_tick() {
   Random& random = world_.random();
   if (random.chance(0.1)) cut_.clear();
   if (!random.chance(profile_.partitions)) return;
-  for (uint32_t from = 1; from <= deployment_.size(); ++from) {
-    for (uint32_t to = 1; to <= deployment_.size(); ++to) {
+  for (uint32_t from = 1; from <= sharded_.size(); ++from) {
+    for (uint32_t to = 1; to <= sharded_.size(); ++to) {
       if (from == to || random.chance(0.5)) continue;
       trace_.say("shard {} does not reach shard {}", from, to);
       cut_.insert({from, to});
@@ -156,11 +156,11 @@ void ShardWorld::check_owners(SimNode& node) {
   if (shard.record().number == 0 || node.loading()) return;
   const bool committed = state.databases().undo().is_committed(shard.changed_at());
   // A follower may be in the middle of its last entry.
-  const bool current = &node == deployment_.current_leader(node.shard());
+  const bool current = &node == sharded_.current_leader(node.shard());
   bool has_news = false;
   for (uint16_t slot = 0; slot < kSlotCount; slot += kBlockSlots) {
     const SlotOwner& own = shard.topology().slots.at(slot);
-    const SlotOwner& decided = deployment_.decided.at(slot);
+    const SlotOwner& decided = sharded_.decided.at(slot);
     const bool outdated = current && shard.owns(slot) && own.epoch < decided.epoch;
     if (outdated || (committed && own.epoch == decided.epoch && own.shard != decided.shard)) {
       return fail(fmt::format(
@@ -170,29 +170,29 @@ void ShardWorld::check_owners(SimNode& node) {
     }
     has_news |= own.epoch > decided.epoch;
     if (!shard.owns(slot)) continue;
-    uint64_t& owned_epoch = deployment_.owned_epochs[{node.shard(), slot}];
+    uint64_t& owned_epoch = sharded_.owned_epochs[{node.shard(), slot}];
     owned_epoch = std::max(owned_epoch, own.epoch);
   }
-  if (committed && has_news) deployment_.decided.merge(shard.topology().slots);
+  if (committed && has_news) sharded_.decided.merge(shard.topology().slots);
 }
 
 // What is left to do; empty if nothing is.
 std::string ShardWorld::unsettled() {
   if (!std::ranges::all_of(clients_, &SimClient::finished)) return "a client has not finished";
-  for (uint32_t number = 1; number <= deployment_.size(); ++number) {
+  for (uint32_t number = 1; number <= sharded_.size(); ++number) {
     const auto wrong = [number](const char* what) {
       return fmt::format("shard {} {}", number, what);
     };
-    SimNode* const leader = deployment_.current_leader(number);
-    if (leader == nullptr || !deployment_.at(number).settled()) return wrong("does not agree");
+    SimNode* const leader = sharded_.current_leader(number);
+    if (leader == nullptr || !sharded_.at(number).settled()) return wrong("does not agree");
     const server::StateMachine& state = leader->replica().state();
     const server::ShardState& shard = state.shard();
-    if (shard.has_hidden_keys()) return wrong("imports or trims");
+    if (shard.has_hidden_keys()) return wrong("imports or cleans up");
     if (!shard.down_error().empty()) return wrong("does not serve");
     if (shard.phase() == ShardPhase::kLeft) continue;
-    if (shard.topology().slots != deployment_.decided) return wrong("has an old slot map");
+    if (shard.topology().slots != sharded_.decided) return wrong("has an old slot map");
     if (server::SharedState(state).encode() !=
-        server::SharedState(deployment_.current_leader(1)->replica().state()).encode()) {
+        server::SharedState(sharded_.current_leader(1)->replica().state()).encode()) {
       return wrong("has other users, libraries or settings than shard 1");
     }
   }
@@ -202,8 +202,8 @@ std::string ShardWorld::unsettled() {
 std::string ShardWorld::check_keys() const {
   SlotSet served;
   std::string wrong;
-  for (uint32_t number = 1; number <= deployment_.size(); ++number) {
-    const server::StateMachine& state = deployment_.current_leader(number)->replica().state();
+  for (uint32_t number = 1; number <= sharded_.size(); ++number) {
+    const server::StateMachine& state = sharded_.current_leader(number)->replica().state();
     const SlotSet owned = state.shard().record().owned();
     served = served | owned;
     test::for_each_entry_in(state, SlotSet::all() - owned, [&](uint32_t, const auto& entry) {
@@ -217,7 +217,7 @@ std::string ShardWorld::check_keys() const {
 std::string ShardWorld::check_histories() {
   const FinalRead read = [this](const Words& plain_args) {
     const Words args = with_hash_tags(plain_args);
-    return deployment_.current_leader(deployment_.decided.at(key_slot(args[1])).shard)->read(args);
+    return sharded_.current_leader(sharded_.decided.at(key_slot(args[1])).shard)->read(args);
   };
   const FinalValue value_of = [&read](const std::string& key) { return read({"GET", key}); };
   registers_.read_all(value_of);
@@ -232,9 +232,9 @@ std::string ShardWorld::check_histories() {
 
 std::string ShardWorld::states() const {
   std::string text;
-  for (uint32_t number = 1; number <= deployment_.size(); ++number) {
-    text += fmt::format("\nshard {}:{}\n", number, deployment_.at(number).states());
-    if (SimNode* const leader = deployment_.at(number).leader())
+  for (uint32_t number = 1; number <= sharded_.size(); ++number) {
+    text += fmt::format("\nshard {}:{}\n", number, sharded_.at(number).states());
+    if (SimNode* const leader = sharded_.at(number).leader())
       text += leader->replica().state().shard().record().encode();
   }
   return text;
@@ -247,8 +247,8 @@ void ShardWorld::fail(const std::string& what) {
 }
 
 bool ShardWorld::failed() {
-  for (uint32_t number = 1; number <= deployment_.size() && failure_.empty(); ++number) {
-    const std::string& failure = deployment_.at(number).failure();
+  for (uint32_t number = 1; number <= sharded_.size() && failure_.empty(); ++number) {
+    const std::string& failure = sharded_.at(number).failure();
     if (!failure.empty()) failure_ = fmt::format("shard {} {}", number, failure);
   }
   return !failure_.empty();
@@ -268,11 +268,11 @@ bool ShardWorld::run_until(uint64_t within_us, Done done) {
 }
 
 void ShardWorld::play() {
-  for (auto& cluster : deployment_.clusters) cluster->start();
+  for (auto& cluster : sharded_.clusters) cluster->start();
   for (size_t i = 0; i <= movers_.size(); ++i) clients_[i]->start();
   partition_tick();
   // A cluster with keys can only be the first shard with all slots.
-  const auto may_have_keys = [this] { return profile_.founders == 1 || deployment_.joined != 0; };
+  const auto may_have_keys = [this] { return profile_.founders == 1 || sharded_.joined != 0; };
   const bool began = run_until(profile_.duration_us, may_have_keys);
   const auto start_programs = [this] { std::ranges::for_each(programs_, &SimClient::start); };
   if (began) {
@@ -284,10 +284,10 @@ void ShardWorld::play() {
   trace_.say("the faults end, and the movers die");
   faults_on_ = false;
   cut_.clear();
-  for (auto& cluster : deployment_.clusters) cluster->heal();
+  for (auto& cluster : sharded_.clusters) cluster->heal();
   for (auto& client : clients_) client->calm_down();
   for (size_t i = 0; i <= movers_.size(); ++i) clients_[i]->stop();
-  if (!run_until(kFinishUs, [this] { return deployment_.joined == deployment_.size(); }))
+  if (!run_until(kFinishUs, [this] { return sharded_.joined == sharded_.size(); }))
     return fail("a shard does not join:" + states());
   if (!began) start_programs();
   finish();
@@ -304,7 +304,7 @@ void ShardWorld::finish() {
   std::ranges::for_each(programs_, &SimClient::stop);
   if (!run_until(kFinishUs, [this] { return unsettled().empty(); }))
     return fail(unsettled() + ":" + states());
-  for (auto& cluster : deployment_.clusters) cluster->check_agreement();
+  for (auto& cluster : sharded_.clusters) cluster->check_agreement();
   if (const std::string wrong = check_keys(); !wrong.empty()) return fail(wrong);
   if (const std::string wrong = check_histories(); !wrong.empty()) fail(wrong);
 }
@@ -317,8 +317,8 @@ std::string ShardWorld::run() {
     fail(error.what());
   }
   failed();
-  SimCluster::Totals& totals = deployment_.totals;
-  for (auto& cluster : deployment_.clusters) {
+  SimCluster::Totals& totals = sharded_.totals;
+  for (auto& cluster : sharded_.clusters) {
     cluster->sum_up();
     add(totals, cluster->totals());
   }

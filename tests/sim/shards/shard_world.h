@@ -1,4 +1,4 @@
-// Several simulated clusters as the shards of one deployment, on one clock. Each has its own
+// Several simulated Raft groups as the shards of one cluster, on one clock. Each has its own
 // faults. Clients, movers and the operator talk to all of them.
 #pragma once
 
@@ -9,8 +9,8 @@
 #include <utility>
 #include <vector>
 
-#include "tests/sim/shards/deployment.h"
 #include "tests/sim/shards/hostile_loop.h"
+#include "tests/sim/shards/sharded_cluster.h"
 
 namespace raftkv::sim {
 
@@ -40,7 +40,7 @@ class ShardWorld {
   // Runs clients, movers and faults for the profile's duration. Then the faults end, the movers
   // die, and the shards must finish by themselves. Returns what went wrong, empty if nothing did.
   std::string run();
-  const SimCluster::Totals& totals() const { return deployment_.totals; }
+  const SimCluster::Totals& totals() const { return sharded_.totals; }
   void set_verbose();
 
  private:
@@ -65,8 +65,8 @@ class ShardWorld {
   bool failed();
 
   const ShardProfile profile_;
-  Deployment deployment_;
-  World& world_ = deployment_.world;
+  ShardedCluster sharded_;
+  World& world_ = sharded_.world;
   Trace trace_{world_};
   CounterHistory counters_;
   OnceHistory once_;
@@ -74,7 +74,7 @@ class ShardWorld {
   QueueHistory queue_{false};
   DeadlineHistory deadlines_{world_, false};
   RegisterHistory registers_{world_};
-  // Sessions must end before their replicas, so these come after deployment_.
+  // Sessions must end before their replicas, so these come after sharded_.
   std::vector<std::unique_ptr<SimClient>> clients_;  // the operator, the movers, the programs
   std::vector<SimClient*> programs_;
   std::vector<HostileLoop*> movers_;

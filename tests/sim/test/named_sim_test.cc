@@ -124,20 +124,20 @@ TEST(Joiners, AFoundingNeedsTwoEqualRounds) {
 
 TEST(Joiners, NoClusterIsChosenWhileThePeersNameTwo) {
   Joiner node = empty_node(1, 10, {{"peer", 2}, {"peer", 3}});
-  const NodeDescription ours{.cluster_id = std::string(40, 'a')};
-  const NodeDescription other{.cluster_id = std::string(40, 'b')};
+  const NodeDescription ours{.shard_id = std::string(40, 'a')};
+  const NodeDescription other{.shard_id = std::string(40, 'b')};
   EXPECT_THAT(round_of(node, {other, ours}).what, HasSubstr("belong to different clusters"));
-  EXPECT_EQ(node.description().chosen_cluster_id, "");
+  EXPECT_EQ(node.description().chosen_shard_id, "");
   round_of(node, {ours, ours});
-  EXPECT_EQ(node.description().chosen_cluster_id, ours.cluster_id);
+  EXPECT_EQ(node.description().chosen_shard_id, ours.shard_id);
   round_of(node, {other, ours});
-  EXPECT_EQ(node.description().chosen_cluster_id, "");
+  EXPECT_EQ(node.description().chosen_shard_id, "");
 }
 
 TEST(Joiners, AnAddressOfSeveralNodesFoundsNothing) {
   Joiner node = empty_node(1, 10, {{"service", 1}});
   round_of(node, {node.description()});
-  EXPECT_THAT(round_of(node, {node.description()}).what, HasSubstr("it announces peer:1 instead"));
+  EXPECT_THAT(round_of(node, {node.description()}).what, HasSubstr("different address (peer:1)"));
 }
 
 TEST(Joiners, FoundersNeedTheSameFileAndDifferentNames) {
@@ -145,15 +145,16 @@ TEST(Joiners, FoundersNeedTheSameFileAndDifferentNames) {
   Joiner node = empty_node(1, 10, peers);
   NodeDescription other = empty_node(2, 20, peers).description();
   other.import_digest = "A";
-  EXPECT_THAT(round_of(node, {node.description(), other}).what, HasSubstr("--import_rdb is A"));
+  EXPECT_THAT(round_of(node, {node.description(), other}).what,
+              HasSubstr("--import_rdb file (that node: digest A;"));
   other.import_digest.clear();
   other.name = node.description().name;
-  EXPECT_THAT(round_of(node, {node.description(), other}).what, HasSubstr("used twice"));
+  EXPECT_THAT(round_of(node, {node.description(), other}).what, HasSubstr("has the same name"));
 }
 
 TEST(JoinHandlers, AMemberIsReplacedOnlyIfItIsSilentAndNoOtherCatchesUp) {
   std::vector<server::Member> members;
-  server::JoinHandler leader{.description = {.cluster_id = std::string(40, 'c')},
+  server::JoinHandler leader{.description = {.shard_id = std::string(40, 'c')},
                              .founders = {},
                              .status = {},
                              .membership = {},
@@ -168,9 +169,10 @@ TEST(JoinHandlers, AMemberIsReplacedOnlyIfItIsSilentAndNoOtherCatchesUp) {
   leader.membership = bootstrap_membership(members);
   NodeDescription two = empty_node(2, 20, {}).description();
   NodeDescription three = empty_node(3, 30, {}).description();
-  EXPECT_THAT(leader.handle(two).answer.text, HasSubstr("it first asks which cluster"));
-  two.chosen_cluster_id = three.chosen_cluster_id = leader.description.cluster_id;
-  EXPECT_THAT(leader.handle(two).answer.text, HasSubstr("node 2 has this name, and still answers"));
+  EXPECT_THAT(leader.handle(two).answer.text, HasSubstr("still checking which cluster"));
+  two.chosen_shard_id = three.chosen_shard_id = leader.description.shard_id;
+  EXPECT_THAT(leader.handle(two).answer.text,
+              HasSubstr("node 2 has the same name and is still reachable"));
   EXPECT_TRUE(leader.handle(two).changes.empty());
 
   leader.status.peers[0].silent_us = leader.status.peers[1].silent_us = 100;
@@ -179,7 +181,7 @@ TEST(JoinHandlers, AMemberIsReplacedOnlyIfItIsSilentAndNoOtherCatchesUp) {
   EXPECT_EQ(leader.handle(two).answer.id, 6u);
   EXPECT_TRUE(server::UsedIds(leader.membership).contains(2));
   leader.status.peers.push_back({.id = 6});
-  EXPECT_THAT(leader.handle(three).answer.text, HasSubstr("node 6 is catching up"));
+  EXPECT_THAT(leader.handle(three).answer.text, HasSubstr("node 6 is still catching up"));
   leader.status.peers.back().silent_us = 100;
   EXPECT_FALSE(leader.handle(three).changes.empty());
 }
@@ -189,7 +191,7 @@ TEST(JoinRequests, NoPartOfAnAnswerIsAccepted) {
                            .verdict = server::JoinReply::Verdict::kFounder,
                            .id = 1,
                            .founders = {{1, 10, "context"}}};
-  answer.from.cluster_id.assign(40, 'c');
+  answer.from.shard_id.assign(40, 'c');
   const std::string bytes = encode_join_reply(answer);
   EXPECT_EQ(server::decode_join_reply(bytes).value().founders, answer.founders);
   for (size_t size = 0; size < bytes.size(); ++size) {

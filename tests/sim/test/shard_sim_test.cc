@@ -1,4 +1,4 @@
-// Simulates deployments whose slots move under faults. `raftkv-sim --shards` runs more seeds.
+// Simulates clusters whose slots move under faults. `raftkv-sim --shards` runs more seeds.
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
@@ -33,7 +33,7 @@ TEST(ShardSim, SlotsMoveSafelyAndTheSameSeedGivesTheSameRun) {
   EXPECT_EQ(to_text(run_shard_seeds(1, 20)), to_text(sum));
 }
 
-TEST(ShardSim, ManyDeploymentsLoseNothingUnderFaults) {
+TEST(ShardSim, ManyClustersLoseNothingUnderFaults) {
   const SimCluster::Totals sum = run_shard_seeds(21, 320);
   fmt::print("{}", to_text(sum));
   // All this must really have happened, or the test proves nothing.

@@ -12,7 +12,7 @@ TEST(LogThrottle, HoldsBackRepetitionsAndCountsThem) {
     EXPECT_FALSE(gate.should_log("down", now));
   }
   EXPECT_TRUE(gate.should_log("down", 1000 + LogThrottle::kSameTextMs));
-  EXPECT_EQ(gate.suffix(), " (300 lines held back)");
+  EXPECT_EQ(gate.suffix(), " (300 messages suppressed)");
   EXPECT_FALSE(gate.should_log("other", 1500 + LogThrottle::kSameTextMs));
   EXPECT_TRUE(gate.should_log("other", 2000 + LogThrottle::kSameTextMs));
   gate.reset();

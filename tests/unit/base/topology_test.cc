@@ -18,9 +18,9 @@ SlotSet slots(std::string_view text) {
 }
 
 Topology two_shards() {
-  Topology topology{.deployment = "d"};
-  topology.shards[1] = {.cluster_id = "one", .leader = 1, .nodes = {{1, "a", 7001, "a", 17001}}};
-  topology.shards[2] = {.cluster_id = "two", .nodes = {{4, "::1", 7001, "", 17001}}};
+  Topology topology{.cluster_id = "d"};
+  topology.shards[1] = {.shard_id = "one", .leader = 1, .nodes = {{1, "a", 7001, "a", 17001}}};
+  topology.shards[2] = {.shard_id = "two", .nodes = {{4, "::1", 7001, "", 17001}}};
   topology.slots.assign(slots("0-99,16383"), {.shard = 2, .epoch = 3, .handoff_ms = 1234});
   topology.slots.assign(slots("100-16382"), {.shard = 1, .epoch = 1});
   return topology;
@@ -46,7 +46,7 @@ TEST(SlotSets, AdjacentRangesEqualTheirUnion) {
 TEST(SlotSets, BadAndOverlappingRangesAreRefused) {
   for (const char* bad : {"16384", "5-4", "-1", "1-", "1,", ",", "1-2-3", "x", " 1", "0-65536"})
     EXPECT_FALSE(SlotSet::parse(bad).has_value()) << bad;
-  EXPECT_EQ(SlotSet::parse("0-10,10-20").error().text, "the slot 10 is named twice");
+  EXPECT_EQ(SlotSet::parse("0-10,10-20").error().text, "slot 10 is specified more than once");
 }
 
 TEST(SlotMaps, EachSlotGetsItsHighestEpochInAnyOrderOfMerges) {
@@ -90,11 +90,11 @@ TEST(Topologies, RevisionsCountOnlyWithinOneRaftGroup) {
   Topology ours = two_shards();
   Topology theirs = ours;
   theirs.shards[2].revision = 9;
-  theirs.shards[2].cluster_id = "stranger";
+  theirs.shards[2].shard_id = "stranger";
   ours.merge(theirs);
   EXPECT_EQ(ours, two_shards());
 
-  theirs.shards[2].cluster_id = "two";
+  theirs.shards[2].shard_id = "two";
   ours.merge(theirs);
   EXPECT_EQ(ours.shards[2].revision, 9u);
 
@@ -111,16 +111,16 @@ TEST(Topologies, EachSlotNeedsAnOwnerThatHasNotLeft) {
   Topology topology = two_shards();
   EXPECT_TRUE(topology.validate());
   topology.shards[2].left = true;
-  EXPECT_EQ(topology.validate().error().text, "no shard owns the slots 0-99");
+  EXPECT_EQ(topology.validate().error().text, "no shard owns slots 0-99");
   topology.shards.erase(1);
-  EXPECT_EQ(topology.validate().error().text, "it lacks shard 1");
+  EXPECT_EQ(topology.validate().error().text, "shard 1 is missing");
 }
 
 TEST(Topologies, MalformedTextIsRefused) {
   const std::string good = two_shards().encode();
   for (const char* line :
        {"slots 5 6 1 1 0", "shard 2 0 0 x 0 0 0 0", "shard 3 0 0 x 0 0 0 0",
-        "shard 33 0 0 x 0 0 0 0", "node 1 a\r 1 a 1", "deployment a b", "what"}) {
+        "shard 33 0 0 x 0 0 0 0", "node 1 a\r 1 a 1", "cluster_id a b", "what"}) {
     EXPECT_FALSE(Topology::decode(good + line).has_value()) << line;
   }
   for (const char* text : {"node 1 a 1 a 1", "slots 0 16384 1 1 0", "slots 0 1 0 1 0"})
@@ -129,7 +129,7 @@ TEST(Topologies, MalformedTextIsRefused) {
 
 TEST(ShardRecords, SurviveTheirEncoding) {
   const ShardRecord record{.number = 2,
-                           .trimming = true,
+                           .cleaning = true,
                            .shared_version = 4,
                            .required_version = 3,
                            .importing = slots("200-300,400"),

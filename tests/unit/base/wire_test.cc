@@ -30,7 +30,7 @@ TEST(Wire, AReaderFailsAtAnIntegerThatIsTruncated) {
   WireReader in("\x01\x02\x03\x04\x05\x06\x07\x08\x09");
   EXPECT_EQ(in.fixed64("the first"), 0x0807060504030201U);
   EXPECT_EQ(in.fixed64("the second"), 0U);
-  EXPECT_EQ(in.error(), "ends before the second");
+  EXPECT_EQ(in.error(), "unexpected end of data while reading the second");
 }
 
 }  // namespace

@@ -43,7 +43,8 @@ TEST(Address, AListIsSeparatedByCommas) {
   EXPECT_THAT(*parse_addresses("a:1,b:2,"), ElementsAre(Address{"a", 1}, Address{"b", 2}));
   EXPECT_THAT(parse_addresses("").error().text, HasSubstr("no address"));
   EXPECT_THAT(parse_addresses("a:1,b").error().text, HasSubstr("'b'"));
-  EXPECT_THAT(parse_addresses("a:1,b:2,a:1").error().text, HasSubstr("a:1 is named twice"));
+  EXPECT_THAT(parse_addresses("a:1,b:2,a:1").error().text,
+              HasSubstr("a:1 is listed more than once"));
 }
 
 TEST(Answer, SaysWhatAnErrorMeans) {

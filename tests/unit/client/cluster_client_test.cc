@@ -231,7 +231,7 @@ TEST(ClusterClientUnknown, AConnectionLostAfterSendingLeavesTheOutcomeUnknown) {
   FakeNode node(in_turn({hang_up(), text(":1")}));
   ClusterClient client({node.address()}, quick());
   const Result<Reply> result = client.command({"INCR", "k"}, Retry::kUnsafe);
-  expect_error(result, ErrorCode::kOutcomeUnknown, "did not answer after the command was sent");
+  expect_error(result, ErrorCode::kOutcomeUnknown, "the command was sent, but");
   EXPECT_EQ(node.requests().size(), 1U);
 }
 
@@ -247,7 +247,7 @@ TEST(ClusterClientUnknown, WhatIsNotRedisLeavesTheOutcomeUnknown) {
   FakeNode node(in_turn({text("HTTP/1.1 400 Bad Request")}));
   ClusterClient client({node.address()}, quick());
   expect_error(client.command({"INCR", "k"}, Retry::kUnsafe), ErrorCode::kOutcomeUnknown,
-               "not the Redis protocol");
+               "not valid Redis protocol");
 }
 
 TEST(ClusterClientUnknown, ASafeWriteThatNobodyConfirmsEndsUnknownAndNotAsUndone) {
@@ -263,7 +263,7 @@ TEST(ClusterClientUnknown, AReadThatNobodyAnswersIsNeverUnknown) {
   ClusterClient client({node.address()}, quick(300ms));
   const Result<Reply> result =
       timed(300ms, [&] { return client.command({"GET", "k"}, Retry::kRead); });
-  expect_error(result, ErrorCode::kTimedOut, "no leader answered within 300 ms");
+  expect_error(result, ErrorCode::kTimedOut, "no leader responded within 300 ms");
 }
 
 TEST(ClusterClientDeadline, ANodeThatNeverAnswersHoldsAnUnsafeWriteUntilTheDeadlineOnly) {

@@ -114,7 +114,8 @@ TEST(Codec, AMessageTruncatedAnywhereIsAnError) {
 
 TEST(Codec, TrailingBytesAreAnError) {
   for (const Message& message : one_of_each()) {
-    EXPECT_THAT(decode_message(encoded(message) + "x").error().text, HasSubstr("1 bytes too many"));
+    EXPECT_THAT(decode_message(encoded(message) + "x").error().text,
+                HasSubstr("trailing bytes: 1"));
   }
 }
 
@@ -122,9 +123,9 @@ TEST(Codec, UnknownKindsAndFlagsAreErrors) {
   const std::string head("\x01\x02\x03\x04", 4);  // from, to, term, time
   EXPECT_THAT(decode_message(head + '\x00').error().text, HasSubstr("unknown kind of message"));
   EXPECT_THAT(decode_message(head + '\x0b').error().text, HasSubstr("unknown kind of message"));
-  EXPECT_THAT(decode_message(head + "\x02\x04").error().text, HasSubstr("unknown flags"));
+  EXPECT_THAT(decode_message(head + "\x02\x04").error().text, HasSubstr("unknown bits"));
   EXPECT_THAT(decode_message(head + std::string("\x04\x02\0\0\0\0", 6)).error().text,
-              HasSubstr("unknown flags"));
+              HasSubstr("unknown bits"));
   std::string_view entry("\x01\x01\x01\x04\x00", 5);
   EXPECT_THAT(decode_entry(entry).error().text, HasSubstr("unknown kind of entry"));
 }
@@ -135,20 +136,21 @@ TEST(Codec, ANumberHasOneEncoding) {
   };
   EXPECT_TRUE(with_sender("\x7f"));
   EXPECT_EQ(with_sender(std::string(9, '\xff') + '\x01')->from, UINT64_MAX);
-  EXPECT_THAT(with_sender(std::string("\x81\x00", 2)).error().text, HasSubstr("needless bytes"));
-  EXPECT_THAT(with_sender(std::string(9, '\xff') + '\x02').error().text, HasSubstr("too large"));
-  EXPECT_THAT(with_sender(std::string(10, '\xff') + '\x01').error().text, HasSubstr("too large"));
+  EXPECT_THAT(with_sender(std::string("\x81\x00", 2)).error().text, HasSubstr("overlong"));
+  EXPECT_THAT(with_sender(std::string(9, '\xff') + '\x02').error().text, HasSubstr("overflow"));
+  EXPECT_THAT(with_sender(std::string(10, '\xff') + '\x01').error().text, HasSubstr("overflow"));
 }
 
 TEST(Codec, AFalseNumberOfEntriesOrBytesAllocatesNothing) {
   const std::string huge = std::string(9, '\xff') + '\x01';
   const std::string append("\x01\x02\x03\x04\x03\x00\x00\x00", 8);
-  EXPECT_THAT(decode_message(append + huge).error().text, HasSubstr("ends before its entries"));
+  EXPECT_THAT(decode_message(append + huge).error().text,
+              HasSubstr("end of data while reading the entries"));
   EXPECT_THAT(decode_message(append + huge + std::string(1000, '\x01')).error().text,
-              HasSubstr("ends before its entries"));
+              HasSubstr("end of data while reading the entries"));
   EXPECT_THAT(
       decode_message(append + '\x01' + std::string("\x01\x01\x01\x01", 4) + huge).error().text,
-      HasSubstr("ends before an entry's payload"));
+      HasSubstr("end of data while reading an entry's payload"));
 }
 
 TEST(Codec, EntriesAreTakenOneAfterTheOther) {

@@ -58,8 +58,8 @@ TEST(MembershipCodec, TruncatedAnywhereOrTooLongIsAnError) {
     for (size_t size = 0; size < meta.size(); size++) {
       ASSERT_FALSE(decode_snapshot_meta(std::string_view(meta).substr(0, size)));
     }
-    EXPECT_THAT(decode_membership(bytes + "x").error().text, HasSubstr("1 bytes too many"));
-    EXPECT_THAT(decode_snapshot_meta(meta + "x").error().text, HasSubstr("1 bytes too many"));
+    EXPECT_THAT(decode_membership(bytes + "x").error().text, HasSubstr("trailing bytes: 1"));
+    EXPECT_THAT(decode_snapshot_meta(meta + "x").error().text, HasSubstr("trailing bytes: 1"));
   }
 }
 
@@ -72,14 +72,14 @@ TEST(MembershipCodec, AnInvalidOneIsAnError) {
     return std::string(list.begin(), list.end());
   };
   for (const Case& c : {
-           Case{bytes({0, 0, 0}), "without voters"},
-           Case{bytes({0, 2, 2, 1, 0, 0, 0}), "not ascending"},
-           Case{bytes({0, 2, 2, 2, 0, 0, 0}), "not ascending"},
-           Case{bytes({0, 1, 0, 0, 0}), "one is 0"},
-           Case{bytes({0, 2, 1, 2, 1, 2, 0, 0}), "2 is voter and learner"},
-           Case{bytes({1, 1, 1, 1, 3, 1, 3, 0, 0}), "3 is voter and learner"},
-           Case{bytes({1, 1, 1, 0, 0, 0}), "without outgoing voters"},
-           Case{bytes({2, 1, 1, 0, 0}), "unknown flags"},
+           Case{bytes({0, 0, 0}), "has no voters"},
+           Case{bytes({0, 2, 2, 1, 0, 0, 0}), "unsorted node IDs"},
+           Case{bytes({0, 2, 2, 2, 0, 0, 0}), "unsorted node IDs"},
+           Case{bytes({0, 1, 0, 0, 0}), "node ID 0"},
+           Case{bytes({0, 2, 1, 2, 1, 2, 0, 0}), "2 is both a voter and a learner"},
+           Case{bytes({1, 1, 1, 1, 3, 1, 3, 0, 0}), "3 is both a voter and a learner"},
+           Case{bytes({1, 1, 1, 0, 0, 0}), "has no outgoing voters"},
+           Case{bytes({2, 1, 1, 0, 0}), "unknown bits"},
            Case{bytes({0, 32}), "too many"},
            Case{bytes({0, 1, 1, 65}), "too many"},
        }) {
@@ -87,8 +87,9 @@ TEST(MembershipCodec, AnInvalidOneIsAnError) {
     ASSERT_FALSE(decoded) << c.error;
     EXPECT_THAT(decoded.error().text, HasSubstr(c.error));
   }
-  EXPECT_THAT(decode_snapshot_meta(bytes({5, 0, 1, 0})).error().text, HasSubstr("without a term"));
-  EXPECT_THAT(decode_snapshot_meta(bytes({5, 1, 1, 2})).error().text, HasSubstr("unknown flags"));
+  EXPECT_THAT(decode_snapshot_meta(bytes({5, 0, 1, 0})).error().text,
+              HasSubstr("inconsistent index and term"));
+  EXPECT_THAT(decode_snapshot_meta(bytes({5, 1, 1, 2})).error().text, HasSubstr("unknown bits"));
 }
 
 TEST(MembershipCodec, AFalseNumberAllocatesNothing) {
@@ -128,7 +129,7 @@ TEST(MembershipCodec, AnAppendWithABrokenMembershipIsIgnored) {
 
 TEST(MembershipCodecDeathTest, OnlyValidOnesAreEncoded) {
   std::string out;
-  EXPECT_DEATH(encode_membership(Membership{}, out), "without voters");
+  EXPECT_DEATH(encode_membership(Membership{}, out), "has no voters");
 }
 
 }  // namespace

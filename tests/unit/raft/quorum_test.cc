@@ -121,14 +121,14 @@ TEST(Configuration, ReportsTheVotersOfTheTwoSetsAndTheLearners) {
 }
 
 TEST(ConfigurationDeathTest, RefusesInvalidSets) {
-  EXPECT_DEATH(Configuration(Membership{}), "without voters");
-  EXPECT_DEATH(Configuration(members({0, 1})), "one is 0");
-  EXPECT_DEATH(Configuration(members({1, 2, 1})), "not ascending");
-  EXPECT_DEATH(Configuration(members({1, 2}, {2})), "2 is voter and learner");
-  EXPECT_DEATH(Configuration(members({1, 2}, {3}, {3})), "3 is voter and learner");
+  EXPECT_DEATH(Configuration(Membership{}), "has no voters");
+  EXPECT_DEATH(Configuration(members({0, 1})), "node ID 0");
+  EXPECT_DEATH(Configuration(members({1, 2, 1})), "unsorted node IDs");
+  EXPECT_DEATH(Configuration(members({1, 2}, {2})), "2 is both a voter and a learner");
+  EXPECT_DEATH(Configuration(members({1, 2}, {3}, {3})), "3 is both a voter and a learner");
   Membership nameless = members({1, 2});
   nameless.contexts.erase(2);
-  EXPECT_DEATH(Configuration{nameless}, "contexts are not those");
+  EXPECT_DEATH(Configuration{nameless}, "do not match its member list");
 }
 
 }  // namespace

@@ -101,9 +101,9 @@ TEST(ParserLimitsTest, AWholeRequestIsMeasuredToTheByteAndTheErrorSaysWhatToDo) 
   const std::string request = multibulk({"SET", "key", "value"});
   EXPECT_EQ(parse_whole(request, {.request_bytes_max = request.size()}).requests.size(), 1U);
   EXPECT_EQ(error_of(request, {.request_bytes_max = request.size() - 1}),
-            "ERR Protocol error: request of more than " + std::to_string(request.size() - 1) +
-                " bytes (client-query-buffer-limit, maxmemory-clients), send it as several smaller "
-                "requests");
+            "ERR Protocol error: request exceeds " + std::to_string(request.size() - 1) +
+                " bytes (the limit set by client-query-buffer-limit or maxmemory-clients); split "
+                "it into smaller requests");
   EXPECT_THAT(parse_whole(request, {.request_bytes_max = 0}).error,
               ::testing::HasSubstr("smaller requests"));
 }

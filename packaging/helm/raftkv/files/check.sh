@@ -15,9 +15,9 @@ echo "$SETTINGS" | sed 's|= /etc/raftkv/auth/.*|= /tmp/secret|; s|= /etc/raftkv/
 raftkv-server --config=settings --check_config --node_name="$NAME-0" --announce="$host" --peers="$host:17001" \
   --listen=0.0.0.0:7001 --http_listen=0.0.0.0:8001 --standalone_listen=0.0.0.0:6379 --sentinel_listen=0.0.0.0:26379
 
-# cluster_of POD: the id of the cluster whose data that node has; nothing if it does not answer.
+# cluster_of POD: prints that node's shard ID; nothing if the node does not respond.
 cluster_of() {
-  info_of "$1" | sed -n 's/^raft_cluster_id://p'
+  info_of "$1" | sed -n 's/^raft_shard_id://p'
 }
 
 check_recovery() {
@@ -25,17 +25,18 @@ check_recovery() {
     is_ready "$pod" || continue
     running="$(cluster_of "$pod")"
     if [ -z "$running" ]; then
-      echo "$pod serves clients, and can't be asked for its cluster, so that may be $OLD_CLUSTER. Correct the login" \
-        "in auth, or clear the values under recovery." >&2
+      echo "$pod is serving clients, but its shard ID could not be read and may be $OLD_CLUSTER. Fix the credentials" \
+        "under auth, or clear the values under recovery." >&2
       exit 1
     fi
     in_list "$running" "$OLD_CLUSTER" || return 0
-    echo "Cluster $running has a quorum, so it needs no recovery. To replace it by a backup, uninstall the release first." >&2
+    echo "Shard $shard (shard ID $running) still has a quorum and does not need recovery. To replace its data with a" \
+      "backup, uninstall the release first." >&2
     exit 1
   done
   for pod in $(pods); do
     if in_list "$pod" "$SURVIVOR" && probe "$pod" /livez && ! in_list "$(cluster_of "$pod")" "$OLD_CLUSTER"; then
-      echo "$pod does not have the data of cluster $OLD_CLUSTER. Correct recovery.survivor and recovery.oldCluster, or clear them." >&2
+      echo "$pod does not hold data for shard ID $OLD_CLUSTER. Fix or clear recovery.survivor and recovery.oldCluster." >&2
       exit 1
     fi
   done

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# The join job: makes the shards one deployment, and moves keys to those that have none.
+# The join job: joins the shards into one cluster, and moves keys to the shards that have none.
 
 # Sets lists of the leaders' addresses: $all, $new (to be added), and $recovered (from recovery.survivor).
 # Sets $founds if all are empty or restored. Fails unless each shard answers.
@@ -8,7 +8,7 @@ survey() {
   for shard in $(seq "$SHARDS"); do
     use_shard "$shard"
     if ! pod="$(leader)" || ! info="$(info_of "$pod")"; then
-      echo "Shard $shard has no leader yet, or refuses the login."
+      echo "Shard $shard has no leader yet, or rejected the login."
       return 1
     fi
     address="$pod.$PODS_DOMAIN:7001"

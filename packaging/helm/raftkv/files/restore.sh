@@ -1,11 +1,11 @@
 # shellcheck shell=sh
-# The restore job: makes an RDB file for each shard, and serves it to the nodes, which found a cluster with it. The
-# archive's volume may be in another zone than theirs, so the files go over the network.
+# The restore job: makes an RDB file for each shard, and serves it to the nodes, which bootstrap a cluster from it.
+# The archive's volume may be in another zone than theirs, so the files go over the network.
 set -e
 
 cluster_runs() {
-  echo "The restore has not replaced the data: the nodes run another cluster. To replace that one, uninstall the" \
-    "release, and name the cluster in recovery.oldCluster. To keep it, remove the values under restore." >&2
+  echo "The restore did not replace the data: the nodes are running a different cluster. To replace that cluster," \
+    "uninstall the release and set recovery.oldCluster to its shard ID. To keep it, remove the values under restore." >&2
   exit 1
 }
 
@@ -30,17 +30,18 @@ esac
 set -- /tmp/dump.shard-*.rdb
 for shard in $(seq "$SHARDS"); do
   if [ $# != "$SHARDS" ] || [ ! -e "/tmp/dump.shard-$shard.rdb" ]; then
-    echo "The backup has $# shard(s), and the value shards must match them: $*" >&2
+    echo "The number of shards in the backup is $#, but shards is set to $SHARDS. They must match. Restored files: $*" >&2
     exit 1
   fi
   transfer /tmp/served moveto "/tmp/dump.shard-$shard.rdb" ":crypt:$shard.rdb"
 done
 RCLONE_PASS="$(restore_key login)" rclone serve webdav /tmp/served --config=/dev/null --addr=:8080 --user=node &
 
-echo "Waiting until all nodes have fetched the file and are ready. One whose volume has data needs recovery.oldCluster."
+echo "Waiting for all nodes to download the restored data and become ready." \
+  "If a node's volume already contains data, recovery.oldCluster must be set."
 until [ "$(count_ready_in_all_shards)" = $((SHARDS * REPLICAS)) ]; do
   kill -0 $!
   sleep 2
 done
 [ "$(transfer /tmp/served lsf :crypt: | grep -c ^fetched-)" = $((SHARDS * REPLICAS)) ] || cluster_runs
-echo "The restored cluster runs."
+echo "The restored cluster is running."

@@ -3,13 +3,13 @@
 
 data=/data/raftkv
 dump="$data/.restore.rdb" # the server imports this file, and then deletes it
-leaving="$data.leaving"   # the id of the old cluster, until this node has left it completely
+leaving="$data.leaving"   # the old shard ID, until this node has left the old cluster completely
 auth=/etc/raftkv/auth
 
 # After a failed sync, the kernel may still show bytes that the disk does not have. /tmp lasts as long as the pod.
 if [ -e /tmp/sync-failed ]; then
-  echo "A write to this node's volume has failed, so the node stays down. Delete this pod and its volume claim:" \
-    "the cluster then replaces it." >&2
+  echo "A write to this node's volume failed, so the node will not restart. Delete this pod and its volume claim;" \
+    "the cluster will then replace the node." >&2
   exit 74
 fi
 
@@ -19,9 +19,9 @@ read_cluster_file() {
   eval "$cluster_file"
 }
 
-# Prints the id of the cluster whose data the volume has, or nothing.
+# Prints the shard ID stored on the volume, or nothing.
 stored_cluster() {
-  grep -ahs -m 1 -E '^cluster_id [0-9a-f]{40}$' "$data/IDENTITY" | cut -d ' ' -f 2
+  grep -ahs -m 1 -E '^shard_id [0-9a-f]{40}$' "$data/IDENTITY" | cut -d ' ' -f 2
 }
 
 has_old_cluster() {
@@ -44,12 +44,12 @@ exec_server() {
 # Succeeds once this node has the file of the restore job.
 fetch_dump() {
   [ -n "$RESTORE" ] && getent hosts "job.$RELEASE-restore.${PODS_DOMAIN#*.}" >/dev/null || return 1
-  echo "Fetching the restored data."
+  echo "Downloading the restored data."
   mkdir -p "$data" && transfer :webdav: copyto ":crypt:$SHARD.rdb" "$dump.part" && sync "$dump.part" &&
     transfer :webdav: touch ":crypt:fetched-$POD_NAME" && echo "$RESTORE" >"$dump.id" && mv "$dump.part" "$dump"
 }
 
-# The file of an earlier attempt must not become the cluster, unless the founding has begun with it.
+# The file of an earlier attempt must not become the cluster, unless bootstrapping from it has begun.
 drop_outdated_dump() {
   [ "$(cat "$dump.id" 2>/dev/null)" != "$RESTORE" ] || return 0
   grep -aqsx 'import pending' "$data/IDENTITY" || rm -f "$dump" "$dump.part"
@@ -57,7 +57,7 @@ drop_outdated_dump() {
 
 # The cluster in recovery.oldCluster never runs again. Its data stay in place until there is something to replace them.
 leave_old_cluster() {
-  ! has_old_cluster || echo "Cluster $(stored_cluster) is in recovery.oldCluster. This node waits for its successor."
+  ! has_old_cluster || echo "Shard ID $(stored_cluster) is listed in recovery.oldCluster. Waiting for its replacement."
   while has_old_cluster; do
     if in_list "$POD_NAME" "$SURVIVOR"; then
       # The command changes the id first. After a crash it must run again nevertheless.
@@ -167,7 +167,7 @@ passwords="$(tail "$auth"/*password)"
 # For a node that has no cluster, and for a new cluster.
 user_lines | sed 's/^/user /' >/tmp/users.acl
 read_cluster_file
-stored_cluster | sed 's/^/This volume has the data of cluster /'
+stored_cluster | sed 's/^/This volume holds data for shard ID /'
 drop_outdated_dump
 trap 'exit 0' TERM INT
 leave_old_cluster &
@@ -178,7 +178,7 @@ exec_server &
 server=$!
 trap 'kill -TERM "$server"' TERM INT
 trap 'kill -HUP "$server"' HUP
-{ watch && echo "This container restarts, to go on with the new values." && kill -TERM "$server"; } &
+{ watch && echo "Restarting the container to apply the new values." && kill -TERM "$server"; } &
 
 # A signal ends a wait.
 while wait "$server"; code=$?; kill -0 "$server" 2>/dev/null; do :; done

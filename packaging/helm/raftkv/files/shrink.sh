@@ -9,13 +9,13 @@ check_removed_shards() {
     use_shard $((SHARDS + 1))
     for pod in $(pods); do
       getent hosts "$pod.$PODS_DOMAIN" >/dev/null || continue
-      echo "No shard can be taken away while shard 1 does not answer. Run raftkv-cli doctor in one of its pods." >&2
+      echo "Cannot remove a shard while shard 1 is not responding. Run raftkv-cli doctor in one of its pods." >&2
       exit 1
     done
   fi
   for shard in $(echo "$info" | sed -n 's/^raft_shard\([0-9][0-9]*\):.*/\1/p'); do
     [ "$shard" -gt "$SHARDS" ] || continue
-    echo "Shard $shard is in use. First move its keys: kubectl exec $RELEASE-0 -- raftkv-cli shards remove $shard --spool_dir /data" >&2
+    echo "Shard $shard is still in use. Move its keys first: kubectl exec $RELEASE-0 -- raftkv-cli shards remove $shard --spool_dir /data" >&2
     exit 1
   done
 }
@@ -26,7 +26,7 @@ remove_members() {
   if ! members="$(raftkv-cli members list --shard "$shard")"; then
     # An upgrade that does not shrink the cluster may be the one that repairs it.
     getent hosts "$NAME-$REPLICAS.$PODS_DOMAIN" >/dev/null || return 0
-    echo "The cluster can't shrink while it does not answer. Run raftkv-cli doctor in one of its pods." >&2
+    echo "Cannot scale down while shard $shard is not responding. Run raftkv-cli doctor in one of its pods." >&2
     exit 1
   fi
   echo "$members" | while read -r node name _; do

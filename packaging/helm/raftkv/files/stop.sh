@@ -12,6 +12,6 @@ quorum_needs_this_node() {
 
 end=$(($(date +%s) + QUORUM_WAIT_SECONDS))
 while [ "$(date +%s)" -lt "$end" ] && quorum_needs_this_node; do
-  echo "This pod is to stop, but the quorum needs it. It waits for the pods that are not ready." >/proc/1/fd/1
+  echo "Delaying shutdown: this pod is needed for the quorum until the other pods are ready." >/proc/1/fd/1
   sleep 3
 done

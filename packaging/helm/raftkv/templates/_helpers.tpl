@@ -32,7 +32,7 @@
 {{ if and (ne .Values.tls.mode "off") (eq .Values.tls.clientCertificates "yes") }}yes{{ end }}
 {{- end }}
 
-{{/* The Unix time until which a cluster may be founded; empty if it may not. */}}
+{{/* The Unix time until which a cluster may be bootstrapped; empty if it may not. */}}
 {{- define "raftkv.foundingEnd" -}}
 {{- $value := toString .Values.bootstrap }}
 {{- if or (eq $value "true") (and (eq $value "auto") .Release.IsInstall) }}
@@ -45,8 +45,8 @@
 {{- end }}
 
 {{/*
-The same for the nodes of one shard. Takes (list $ SHARD). A shard that an upgrade adds may always be founded, because it
-serves nothing until it has joined.
+The same for the nodes of one shard. Takes (list $ SHARD). A shard that an upgrade adds may always be bootstrapped, because
+it serves nothing until it has joined.
 */}}
 {{- define "raftkv.shardFoundingEnd" -}}
 {{- $root := first . }}{{ $sets := lookup "apps/v1" "StatefulSet" $root.Release.Namespace "" }}
@@ -59,7 +59,7 @@ serves nothing until it has joined.
 {{- end }}
 {{- end }}
 
-{{/* What tells this restore from earlier attempts; empty if there is none. A restore is a kind of founding. */}}
+{{/* What tells this restore from earlier attempts; empty if there is none. A restore also bootstraps a cluster. */}}
 {{- define "raftkv.restoreId" -}}
 {{- $end := include "raftkv.foundingEnd" . }}
 {{- if and (or .Values.restore.from .Values.restore.claim) (gt (atoi $end) (now | unixEpoch | atoi)) }}
@@ -102,7 +102,8 @@ raftkv/shard: "{{ last . }}"
 {{/* The settings whose change needs a restart. Takes (list $ SHARD). */}}
 {{- define "raftkv.settings" -}}
 {{- $shard := last . }}{{ with first . -}}
-cluster_name = {{ .Release.Namespace }}/{{ .Release.Name }}{{ if gt $shard 1 }}/{{ $shard }}
+cluster_name = {{ .Release.Namespace }}/{{ .Release.Name }}
+{{- if gt $shard 1 }}
 shard = {{ $shard }}
 {{- end }}
 data_dir = /data/raftkv

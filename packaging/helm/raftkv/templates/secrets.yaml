@@ -40,6 +40,6 @@ data: {{ toJson .data }}
 {{- else if $client }}
 {{- include "raftkv.secret" (dict "root" . "name" (include "raftkv.clientTlsSecret" .) "type" "kubernetes.io/tls" "data" $client) }}
 {{- else if include "raftkv.needsClientCertificate" . }}
-{{- fail (printf "The Secret %s is gone, and the key of its CA was not kept. Name another in tls.existingClientSecret." (include "raftkv.clientTlsSecret" .)) }}
+{{- fail (printf "The Secret %s is missing and cannot be regenerated, because the CA key was not kept. Set tls.existingClientSecret to another Secret." (include "raftkv.clientTlsSecret" .)) }}
 {{- end }}
 {{- end }}

@@ -60,7 +60,7 @@ TEST_F(Archiving, AFailedRemovalIsNotRepeatedOnceItsFilesAreNeededAgain) {
     back_up_once();
     const auto files = *follower_.open_files(world_.plan.location / "archive");
     storage::ArchiveKeeper keeper(
-        files, kClusterId, {.now = [this] { return follower_.now(); }, .read_again_after = 1h});
+        files, kShardId, {.now = [this] { return follower_.now(); }, .read_again_after = 1h});
     const auto check = [&] {
       keeper.set_listing(*files->list());
       return keeper.check(0)->base.index;
@@ -80,7 +80,7 @@ TEST_F(Archiving, ListReportsNoProblemForFilesThatAreRemovedWhileItRuns) {
   run([this] {
     for (int i = 0; i < 3; ++i) back_up_once();
     const auto files =
-        *follower_.open_files(world_.plan.location / storage::archive_folder_name(1, kClusterId));
+        *follower_.open_files(world_.plan.location / storage::archive_folder_name(1, kShardId));
     const auto history = *server::History::open(files, *files->list());
     // One snapshot, and then the log after the next one.
     world_.archive.erase(name_in(history.bases()[0].path));

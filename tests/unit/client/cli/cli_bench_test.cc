@@ -54,11 +54,16 @@ TEST(CliBench, DoesExactlyAsManyOperationsWhateverTheClientsAndTheirBatches) {
   EXPECT_EQ(connections(node, 7), 7U);
 }
 
-TEST(CliBench, ATypeMustExistAndNotComeWithIncr) {
+TEST(CliBench, ATypeMustExist) {
   FakeNode node(serve);
-  EXPECT_THAT(bench(node, {"--type", "tree"}).err, HasSubstr("--type takes one of string, hash,"));
-  EXPECT_EQ(bench(node, {"--type", "hash", "--incr"}).exit_code, kExitUsage);
+  EXPECT_THAT(bench(node, {"--type", "tree"}).err, HasSubstr("--type must be one of string, "));
   EXPECT_TRUE(node.requests().empty());
+}
+
+TEST(CliBench, ACounterIsIncremented) {
+  FakeNode node(serve);
+  bench(node, {"--type", "counter", "--n", "1", "--keyspace", "1"});
+  EXPECT_THAT(node.requests(), ::testing::ElementsAre(Args{"INCR", "bench:counter:000000000000"}));
 }
 
 TEST(CliBench, AListIsPushedToAndPopped) {
@@ -133,7 +138,7 @@ TEST(CliBench, CountsErrorsAndUnknownOutcomesAsWhatTheyAre) {
   EXPECT_EQ(run.exit_code, kExitOk);
   EXPECT_THAT(run.out, HasSubstr("writes=80 "));
   EXPECT_THAT(run.out, HasSubstr(" errors=10 unknown=10\n"));
-  EXPECT_THAT(run.err, HasSubstr("the first of 20 failures: OOM"));
+  EXPECT_THAT(run.err, HasSubstr("20 operations failed; first error: OOM"));
 }
 
 TEST(CliBench, ContinuesAtTheNextLeader) {
@@ -184,15 +189,15 @@ TEST(CliBench, RefusesToWarmUpForAsLongAsItRuns) {
   FakeNode node(serve);
   const CliRun run = bench(node, {"--duration_s", "1", "--warmup_s", "1"});
   EXPECT_EQ(run.exit_code, kExitUsage);
-  EXPECT_THAT(run.err, HasSubstr("give a --duration_s that is longer than --warmup_s"));
+  EXPECT_THAT(run.err, HasSubstr("--duration_s (1) must be greater than --warmup_s (1)"));
   EXPECT_EQ(node.requests().size(), 0U);
 }
 
-TEST(CliBench, RefusesToReadBackWhatIncrWrote) {
+TEST(CliBench, RefusesToVerifyCounters) {
   FakeNode node(serve);
-  const CliRun run = bench(node, {"--n", "50", "--verify", "--incr"});
+  const CliRun run = bench(node, {"--n", "50", "--verify", "--type", "counter"});
   EXPECT_EQ(run.exit_code, kExitUsage);
-  EXPECT_THAT(run.err, HasSubstr("give one of --verify and --incr"));
+  EXPECT_THAT(run.err, HasSubstr("--verify cannot be used with --type counter"));
   EXPECT_EQ(node.requests().size(), 0U);
 }
 

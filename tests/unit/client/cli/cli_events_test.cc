@@ -54,7 +54,7 @@ TEST(CliEvents, ANodeThatDoesNotAnswerIsNamed) {
   const FakeNode first(telling(1, "*0\r\n"));
   const CliRun run = cli({"events", "--nodes", first.address().to_string() + ",127.0.0.1:1"});
   EXPECT_EQ(run.exit_code, kExitFailed);
-  EXPECT_THAT(run.err, HasSubstr("does not answer"));
+  EXPECT_THAT(run.err, HasSubstr("could not query"));
 }
 
 // The clock of the node may have been set back between two processes. Two names may lead to one
@@ -62,7 +62,7 @@ TEST(CliEvents, ANodeThatDoesNotAnswerIsNamed) {
 TEST(CliEvents, AreFollowedByTheProcessThatReportsThem) {
   FakeNode one(telling(1, "*2\r\n" + event_reply(5, "a") + event_reply(6, "b"), "first"));
   FakeNode same(telling(1, "*2\r\n" + event_reply(5, "a") + event_reply(6, "b"), "first"));
-  ClusterProbe probe({one.address(), same.address()}, ClusterProbe::Events::kFollow);
+  ShardProbe probe({one.address(), same.address()}, ShardProbe::Events::kFollow);
   const auto news = [&probe] {
     std::string texts;
     const ClusterStatus status = probe.ask(std::chrono::seconds(10));

@@ -107,14 +107,14 @@ TEST_F(CliImport, AFileThatIsNotWhollyRightSendsNothing) {
   write(key("a", "1") + "\x07\x01q\x01x"s);
   CliRun run = import(node);
   EXPECT_EQ(run.exit_code, kExitFailed);
-  EXPECT_THAT(run.err, HasSubstr("the data of a module"));
-  EXPECT_THAT(run.err, HasSubstr("nothing was sent"));
+  EXPECT_THAT(run.err, HasSubstr("module data has a field of unknown type"));
+  EXPECT_THAT(run.err, HasSubstr("Nothing was sent"));
   std::ofstream(path_) << "REDIS0009";
-  EXPECT_THAT(import(node).err, HasSubstr("ends within"));
+  EXPECT_THAT(import(node).err, HasSubstr("unexpected end of file"));
   run = cli({"import", "/no/such/file"});
   EXPECT_EQ(run.exit_code, kExitFailed);
-  EXPECT_THAT(run.err, HasSubstr("cannot read /no/such/file: No such file"));
-  EXPECT_THAT(cli({"import", "/tmp"}).err, HasSubstr("it is no file"));
+  EXPECT_THAT(run.err, HasSubstr("could not read /no/such/file: No such file"));
+  EXPECT_THAT(cli({"import", "/tmp"}).err, HasSubstr("not a regular file"));
   EXPECT_THAT(node.requests_but_info(), IsEmpty());
   EXPECT_EQ(cli({"import"}).exit_code, kExitUsage);
 }
@@ -155,12 +155,12 @@ TEST_F(CliImport, UnsupportedDataIsCountedAndCanBeLeftOut) {
   const CliRun refused = import(node);
   EXPECT_EQ(refused.exit_code, kExitFailed);
   EXPECT_THAT(refused.err,
-              HasSubstr("2 keys of the module AAAAAAAAA ('q', 'r'), data of the module AAAAAAAAA. "
-                        "--skip_unsupported"));
+              HasSubstr("2 keys from module AAAAAAAAA ('q', 'r'), data from module AAAAAAAAA. "
+                        "Use --skip_unsupported"));
   EXPECT_THAT(node.requests_but_info(), IsEmpty());
   const CliRun run = import(node, {"--skip_unsupported"});
   EXPECT_EQ(run.exit_code, kExitOk) << run.err;
-  EXPECT_THAT(run.err, HasSubstr("left out: "));
+  EXPECT_THAT(run.err, HasSubstr("skipped: "));
   EXPECT_THAT(node.requests_but_info(),
               ElementsAre(Args{"SET", "a", "1", "NX"}, Args{"SET", "b", "2", "NX"}));
 }
@@ -171,7 +171,7 @@ TEST_F(CliImport, OnlyTheFirstKeysThatAreLeftOutAreNamed) {
   for (char name = 'a'; name <= 'z'; ++name) arrays += {28, 1, name, 0, 0};
   write(arrays);
   const std::string error = import(node).err;
-  EXPECT_THAT(error, HasSubstr("26 keys of the type array ('a' in database 2, 'b' in"));
+  EXPECT_THAT(error, HasSubstr("26 keys of type array ('a' in database 2, 'b' in"));
   EXPECT_THAT(error, HasSubstr("'j' in database 2, ...)."));
 }
 
@@ -189,7 +189,7 @@ TEST_F(CliImport, LibrariesOfFunctionsAreLoaded) {
   const CliRun run = import(node);
   EXPECT_EQ(run.exit_code, kExitFailed);
   EXPECT_THAT(run.out, HasSubstr("keys=1 imported=1 expired=0 existing=0 libraries=2"));
-  EXPECT_THAT(run.err, HasSubstr("with other code and were left alone ('xother')"));
+  EXPECT_THAT(run.err, HasSubstr("already in the cluster with different code ('xother')"));
   EXPECT_EQ(node.requests_but_info()[1], (Args{"FUNCTION", "LOAD", "same name=xsame"}));
   EXPECT_EQ(node.requests_but_info()[2],
             (Args{"FUNCTION", "LIST", "LIBRARYNAME", "xsame", "WITHCODE"}));
@@ -203,11 +203,11 @@ TEST_F(CliImport, ARefusedLibraryIsNamedAndCanBeLeftOut) {
   });
   const CliRun refused = import(node);
   EXPECT_EQ(refused.exit_code, kExitFailed);
-  EXPECT_THAT(refused.err, HasSubstr("the library 'slow' is refused"));
+  EXPECT_THAT(refused.err, HasSubstr("library 'slow' was rejected"));
   EXPECT_EQ(node.requests_but_info().at(0), (Args{"SET", "a", "1", "NX"}));
   const CliRun skipped = import(node, {"--skip_unsupported"});
   EXPECT_EQ(skipped.exit_code, kExitOk) << skipped.err;
-  EXPECT_THAT(skipped.err, HasSubstr("left out: the library 'slow'"));
+  EXPECT_THAT(skipped.err, HasSubstr("skipped: library 'slow'"));
   EXPECT_THAT(skipped.out, HasSubstr("imported=1"));
 }
 
@@ -277,11 +277,11 @@ TEST_F(CliImport, TimesOutAndSaysWhatHappened) {
   // A node that refuses the write may be late with its last refusal, and that outcome is unknown.
   CliRun run = import(ClosedPort());
   EXPECT_EQ(run.exit_code, kExitFailed);
-  EXPECT_THAT(run.err, HasSubstr("0 keys were imported; importing the file again is safe"));
+  EXPECT_THAT(run.err, HasSubstr("0 keys imported. It is safe to run the import again"));
   FakeNode silent([](const Args&) { return hang_up(); });
   run = import(silent);
   EXPECT_EQ(run.exit_code, kExitUnknown);
-  EXPECT_THAT(run.err, HasSubstr("may or may not be there"));
+  EXPECT_THAT(run.err, HasSubstr("may or may not have been written"));
   FakeNode full([](const Args&) { return text("-OOM memory"); });
   run = import(full, {"--json"});
   EXPECT_EQ(run.exit_code, kExitFailed);

@@ -109,7 +109,7 @@ class FakeCluster {
   }
 
   Answer list(int id) {
-    std::string out = "*14\r\n" + field("cluster_id", std::string(40, 'c')) +
+    std::string out = "*14\r\n" + field("shard_id", std::string(40, 'c')) +
                       field("answered_by", id) + field("leader", leader_) + field("term", 3) +
                       field("index", 7) + field("phase", "stable") + bulk("members").bytes +
                       fmt::format("*{}\r\n", members_.size());
@@ -142,10 +142,10 @@ TEST(CliMembers, ListsThemAsTheLeaderSeesThem) {
   const CliRun run = cluster.run({"members", "list"});
   EXPECT_EQ(run.exit_code, kExitOk) << run.err;
   EXPECT_THAT(run.out, HasSubstr("n2    voter  " + cluster.address(2)));
-  EXPECT_THAT(run.out, HasSubstr("cluster id: cccc"));
+  EXPECT_THAT(run.out, HasSubstr("shard ID: cccc"));
   const Json json = Json::parse(cluster.run({"members", "list", "--json"}).out);
   EXPECT_EQ(json["leader"], 2);
-  EXPECT_EQ(json["cluster_id"], std::string(40, 'c'));
+  EXPECT_EQ(json["shard_id"], std::string(40, 'c'));
   EXPECT_EQ(json["members"][0]["role"], "voter");
   EXPECT_EQ(json["members"][0]["lag"], 4);
 }
@@ -155,7 +155,7 @@ TEST(CliMembers, WithoutALeaderTheListFailsAtItsDeadline) {
   cluster.lead(0);
   const CliRun run = cluster.run({"members", "list", "--deadline", "1"});
   EXPECT_EQ(run.exit_code, kExitFailed);
-  EXPECT_THAT(run.err, HasSubstr("knows no leader"));
+  EXPECT_THAT(run.err, HasSubstr("no known leader"));
 }
 
 TEST(CliMembers, AQueryThatTheDeadlineCutsShortDoesNotHideTheNodesAnswer) {
@@ -165,7 +165,7 @@ TEST(CliMembers, AQueryThatTheDeadlineCutsShortDoesNotHideTheNodesAnswer) {
   });
   const CliRun run =
       cli({"members", "list", "--deadline", "1", "--nodes", node.address().to_string()});
-  EXPECT_THAT(run.err, HasSubstr("knows no leader, then timed out"));
+  EXPECT_THAT(run.err, HasSubstr("no known leader, then timed out"));
 }
 
 TEST(CliMembers, AddWaitsUntilTheNodeVotes) {
@@ -174,9 +174,10 @@ TEST(CliMembers, AddWaitsUntilTheNodeVotes) {
   const CliRun run = cluster.run(
       {"members", "add", "--id", "6", "--client", "10.0.0.6:7001", "--peer", "10.0.0.6:17001"});
   EXPECT_EQ(run.exit_code, kExitOk) << run.err;
-  EXPECT_THAT(run.err, ::testing::ContainsRegex("node 6 is a learner, [4-6] entries behind"));
-  EXPECT_THAT(run.out, HasSubstr("node 6 votes"));
-  EXPECT_THAT(run.out, HasSubstr("4 voters survive the loss of no more nodes than 3"));
+  EXPECT_THAT(run.err,
+              ::testing::ContainsRegex("node 6 is catching up as a learner .[4-6] entries behind"));
+  EXPECT_THAT(run.out, HasSubstr("node 6 is now a voter"));
+  EXPECT_THAT(run.out, HasSubstr("4 voters is no more fault-tolerant than one with 3"));
   EXPECT_EQ(cluster.changes(),
             (std::vector<std::string>{"RAFT.MEMBERS ADD 6 10.0.0.6:7001 10.0.0.6:17001"}));
 }
@@ -197,9 +198,9 @@ TEST(CliMembers, AddThatNeverCatchesUpEndsAtItsDeadlineAsUnknown) {
   const CliRun run = cluster.run({"members", "add", "--id", "6", "--client", "10.0.0.6:7001",
                                   "--peer", "10.0.0.6:17001", "--deadline", "1"});
   EXPECT_EQ(run.exit_code, kExitUnknown);
-  EXPECT_THAT(run.err, HasSubstr("repeating the command is safe"));
-  EXPECT_THAT(run.err, HasSubstr("it was asked for, but is not finished in time"));
-  EXPECT_THAT(run.err, testing::Not(HasSubstr("no leader answered")));
+  EXPECT_THAT(run.err, HasSubstr("It is safe to run the command again"));
+  EXPECT_THAT(run.err, HasSubstr("the change was requested but did not finish in time"));
+  EXPECT_THAT(run.err, testing::Not(HasSubstr("no leader responded")));
 }
 
 TEST(CliMembers, ALearnerIsPromotedByHand) {
@@ -229,7 +230,7 @@ TEST(CliMembers, AddOfAnIdThatIsTakenIsRefused) {
   const CliRun run = cluster.run(
       {"members", "add", "--id", "3", "--client", "10.0.0.6:7001", "--peer", "10.0.0.6:17001"});
   EXPECT_EQ(run.exit_code, kExitFailed);
-  EXPECT_THAT(run.err, HasSubstr("node 3 is a member already"));
+  EXPECT_THAT(run.err, HasSubstr("node 3 is already a member"));
   EXPECT_TRUE(cluster.changes().empty());
 }
 
@@ -237,7 +238,7 @@ TEST(CliMembers, RemoveReportsWhatIsLeftToDo) {
   FakeCluster cluster(3);
   const CliRun run = cluster.run({"members", "remove", "--id", "1"});
   EXPECT_EQ(run.exit_code, kExitOk) << run.err;
-  EXPECT_THAT(run.out, HasSubstr("node 1 is removed"));
+  EXPECT_THAT(run.out, HasSubstr("node 1 has been removed"));
   EXPECT_THAT(run.out, HasSubstr("delete its data directory"));
   const CliRun again = cluster.run({"members", "remove", "--id", "1"});
   EXPECT_EQ(again.exit_code, kExitFailed);
@@ -278,7 +279,8 @@ TEST(CliMembers, ReplaceAtTheSameAddressRemovesFirst) {
 TEST(CliMembers, ARefusedPasswordIsNotTakenForAMissingMajority) {
   for (const std::string refusal : {"-NOAUTH Authentication required.", "-WRONGPASS invalid"}) {
     const FakeNode node([&refusal](const Args&) { return text(refusal); });
-    for (Args args : {Args{"members", "list"}, Args{"transfer"}, Args{"snapshot"}}) {
+    for (Args args :
+         {Args{"members", "list"}, Args{"transfer"}, Args{"export", "--out", "unused.rdb"}}) {
       args.push_back("--nodes=" + node.address().to_string());
       const CliRun run = cli(args);
       EXPECT_EQ(run.exit_code, kExitFailed);
@@ -302,7 +304,7 @@ TEST(CliMembers, WhatTheServerRefusesIsReported) {
       {"members", "add", "--id", "9", "--client", "10.0.0.9:7001", "--peer", "10.0.0.9:17001"});
   const CliRun run = cluster.run({"members", "remove", "--id", "9"});
   EXPECT_EQ(run.exit_code, kExitFailed);
-  EXPECT_THAT(run.err, HasSubstr("the server refused: ERR with node 9 removed"));
+  EXPECT_THAT(run.err, HasSubstr("request refused: ERR with node 9 removed"));
 }
 
 TEST(CliTransfer, FollowsTheLeaderAndNamesTheNewOne) {
@@ -310,7 +312,7 @@ TEST(CliTransfer, FollowsTheLeaderAndNamesTheNewOne) {
   cluster.lead(2);
   const CliRun run = cluster.run({"transfer", "--to", "3"});
   EXPECT_EQ(run.exit_code, kExitOk) << run.err;
-  EXPECT_THAT(run.out, HasSubstr("node 3 leads"));
+  EXPECT_THAT(run.out, HasSubstr("node 3 is now the leader"));
   EXPECT_EQ(Json::parse(cluster.run({"transfer", "--json"}).out)["leader"], 1);
 }
 

@@ -1,4 +1,4 @@
-// raftkv-cli snapshot and export, with fake nodes.
+// raftkv-cli export and the snapshot that it requests, with fake nodes.
 #include <fmt/format.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -140,13 +140,10 @@ class CliSnapshot : public ::testing::Test {
 };
 
 TEST_F(CliSnapshot, TheLeaderTakesOneAndReportsIt) {
-  const CliRun text = run({"snapshot"});
-  EXPECT_EQ(text.exit_code, kExitOk) << text.err;
-  EXPECT_THAT(text.out, HasSubstr(fmt::format("n1 {}: snapshot_index=30 bytes={} elapsed=",
-                                              first_.address().to_string(), first_.file.size())));
-  const Json json = Json::parse(run({"snapshot", "--json"}).out);
+  const Json json = Json::parse(run({"export", "--out", out_, "--json"}).out);
   EXPECT_EQ(json["ok"], true);
   EXPECT_EQ(json["node"], 1);
+  EXPECT_EQ(json["address"], first_.address().to_string());
   EXPECT_EQ(json["index"], 30);
   EXPECT_EQ(json["term"], 2);
   EXPECT_EQ(json["bytes"], first_.file.size());
@@ -156,19 +153,20 @@ TEST_F(CliSnapshot, TheLeaderTakesOneAndReportsIt) {
 TEST_F(CliSnapshot, TheLeaderIsFoundThroughAnyMember) {
   second_.members = {{1, first_.address()}, {2, second_.address()}};
   const std::string only = "--nodes=" + second_.address().to_string();
-  EXPECT_THAT(cli({"snapshot", only}).out, HasSubstr("n1 " + first_.address().to_string()));
   EXPECT_THAT(cli({"export", "--out", out_, only}).out, HasSubstr("node=n1"));
   EXPECT_EQ(contents(out_), first_.file);
 }
 
 TEST_F(CliSnapshot, ANodeIsChosenByItsIdOrItsAddress) {
-  EXPECT_THAT(run({"snapshot", "--node", "2"}).out, HasSubstr("n2 "));
-  EXPECT_THAT(run({"snapshot", "--node", second_.address().to_string()}).out, HasSubstr("n2 "));
+  for (const std::string& name : {std::string("2"), second_.address().to_string()}) {
+    EXPECT_THAT(run({"export", "--out", out_, "--replace", "--node", name}).out,
+                HasSubstr("node=n2"));
+  }
   EXPECT_THAT(first_.commands(), Not(Contains("SAVE")));
-  CliRun wrong = run({"snapshot", "--node", "7"});
+  CliRun wrong = run({"export", "--out", out_, "--replace", "--node", "7"});
   EXPECT_EQ(wrong.exit_code, kExitFailed);
-  EXPECT_THAT(wrong.err, HasSubstr("node 7 does not answer, or is not a member"));
-  wrong = run({"snapshot", "--node", "nonsense"});
+  EXPECT_THAT(wrong.err, HasSubstr("node 7 is unreachable or is not a member"));
+  wrong = run({"export", "--out", out_, "--replace", "--node", "nonsense"});
   EXPECT_EQ(wrong.exit_code, kExitFailed);
   EXPECT_THAT(wrong.err, HasSubstr("--node: "));
 }
@@ -180,20 +178,20 @@ TEST_F(CliSnapshot, ALeaderThatIsDeposedMeanwhileIsLeftForItsSuccessor) {
     first_.lead(2);
     second_.lead(2);
   });
-  const CliRun taken = run({"snapshot"});
+  const CliRun taken = run({"export", "--out", out_});
   EXPECT_EQ(taken.exit_code, kExitOk) << taken.err;
-  EXPECT_THAT(taken.out, HasSubstr("n2 "));
+  EXPECT_THAT(taken.out, HasSubstr("node=n2"));
   EXPECT_THAT(first_.commands(), Not(Contains("SAVE")));
 }
 
 TEST_F(CliSnapshot, ANamedNodeSavesWhatItHasThoughItIsPartitioned) {
   second_.dbsize = text("-CLUSTERDOWN no leader");
-  EXPECT_EQ(run({"snapshot", "--node", "2"}).exit_code, kExitOk);
+  EXPECT_EQ(run({"export", "--out", out_, "--node", "2"}).exit_code, kExitOk);
 }
 
 TEST_F(CliSnapshot, AFailureIsReportedWithTheNodesMessage) {
   first_.saved = text("-ERR the snapshot failed: no space left on device");
-  CliRun failed = run({"snapshot"});
+  CliRun failed = run({"export", "--out", out_});
   EXPECT_EQ(failed.exit_code, kExitFailed);
   EXPECT_THAT(failed.err, HasSubstr("SAVE: ERR the snapshot failed: no space left on device"));
   failed = run({"export", "--out", out_, "--json"});
@@ -201,9 +199,9 @@ TEST_F(CliSnapshot, AFailureIsReportedWithTheNodesMessage) {
   EXPECT_THAT(Json::parse(failed.out)["error"], HasSubstr("no space left on device"));
   EXPECT_EQ(files(), 0u);
   const ClosedPort nobody;
-  failed = cli({"snapshot", "--nodes", nobody.address().to_string()});
+  failed = cli({"export", "--out", out_, "--nodes", nobody.address().to_string()});
   EXPECT_EQ(failed.exit_code, kExitFailed);
-  EXPECT_THAT(failed.err, HasSubstr("no node answers"));
+  EXPECT_THAT(failed.err, HasSubstr("no node is reachable"));
 }
 
 TEST_F(CliSnapshot, ExportBringsTheWholeFile) {
@@ -220,7 +218,7 @@ TEST_F(CliSnapshot, ExportOverwritesNothingUnlessAskedTo) {
   std::ofstream(out_) << "precious";
   const CliRun refused = run({"export", "--out", out_});
   EXPECT_EQ(refused.exit_code, kExitFailed);
-  EXPECT_THAT(refused.err, HasSubstr("is there already; --replace overwrites it"));
+  EXPECT_THAT(refused.err, HasSubstr("already exists; use --replace to overwrite it"));
   EXPECT_EQ(contents(out_), "precious");
   EXPECT_THAT(first_.commands(), Not(Contains("SAVE")));
   const CliRun replaced = run({"export", "--out", out_, "--replace", "--json"});
@@ -236,7 +234,7 @@ TEST_F(CliSnapshot, ExportWorksWhereRenamingTakesNoFlags) {
   renaming_takes_flags = true;
   EXPECT_EQ(first.exit_code, kExitOk) << first.err;
   EXPECT_EQ(second.exit_code, kExitFailed);
-  EXPECT_THAT(second.err, HasSubstr("is there already"));
+  EXPECT_THAT(second.err, HasSubstr("already exists"));
   EXPECT_EQ(std::filesystem::file_size(out_), first_.file.size());
   EXPECT_EQ(files(), 1u);
 }
@@ -244,7 +242,7 @@ TEST_F(CliSnapshot, ExportWorksWhereRenamingTakesNoFlags) {
 TEST_F(CliSnapshot, ExportSaysAtOnceThatItCannotWrite) {
   const CliRun failed = run({"export", "--out", folder_ / "no/such/folder/dump.rdb"});
   EXPECT_EQ(failed.exit_code, kExitFailed);
-  EXPECT_THAT(failed.err, AllOf(HasSubstr("cannot create"), HasSubstr("No such file")));
+  EXPECT_THAT(failed.err, AllOf(HasSubstr("could not create"), HasSubstr("No such file")));
   EXPECT_THAT(first_.commands(), Not(Contains("SAVE")));
 }
 
@@ -252,7 +250,7 @@ TEST_F(CliSnapshot, ADamagedDownloadFailsTheExport) {
   first_.file[first_.file.size() / 2] ^= 4;
   const CliRun damaged = run({"export", "--out", out_});
   EXPECT_EQ(damaged.exit_code, kExitFailed);
-  EXPECT_THAT(damaged.err, HasSubstr("what came is damaged"));
+  EXPECT_THAT(damaged.err, HasSubstr("the downloaded snapshot is corrupt"));
   EXPECT_EQ(files(), 0u);
   // Without a checksum the client can't know whether the file is damaged.
   first_.file = large_dump();
@@ -279,7 +277,7 @@ TEST_F(CliSnapshot, SnapshotsThatAreGoneAgainAndAgainEndIt) {
   first_.on_read = [&](uint64_t) { return text("-NOSNAPSHOT it is gone"); };
   const CliRun failed = run({"export", "--out", out_});
   EXPECT_EQ(failed.exit_code, kExitFailed);
-  EXPECT_THAT(failed.err, HasSubstr("takes snapshots faster than they can be downloaded"));
+  EXPECT_THAT(failed.err, HasSubstr("taking new snapshots faster than they can be downloaded"));
   EXPECT_EQ(std::ranges::count(first_.commands(), "SAVE"), 3);
   EXPECT_EQ(files(), 0u);
 }
@@ -301,13 +299,13 @@ TEST_F(CliSnapshot, APartOfAnotherLengthIsRefused) {
   first_.on_read = [](uint64_t offset) { return offset == 0 ? bulk("short") : silence(); };
   const CliRun failed = run({"export", "--out", out_});
   EXPECT_EQ(failed.exit_code, kExitFailed);
-  EXPECT_THAT(failed.err, HasSubstr("5 bytes came where others were due"));
+  EXPECT_THAT(failed.err, HasSubstr("the reply has an unexpected size (5 bytes)"));
   EXPECT_EQ(files(), 0u);
 }
 
 TEST_F(CliSnapshot, TheCommandLinesAreChecked) {
   EXPECT_EQ(run({"export"}).exit_code, kExitUsage);
-  EXPECT_EQ(run({"snapshot", "--deadline", "0"}).exit_code, kExitUsage);
+  EXPECT_EQ(run({"export", "--out", out_, "--deadline", "0"}).exit_code, kExitUsage);
   EXPECT_THAT(cli({"help", "export"}).out, HasSubstr("--out"));
 }
 

@@ -130,6 +130,14 @@ TEST_F(CliStatus, JsonHasTheSameFigures) {
   EXPECT_EQ(json["nodes"][2]["reason"], "Connection refused");
 }
 
+TEST(CliStatusRole, ALearnerIsNotShownAsAFollower) {
+  const auto learner = node({.id = 4, .peers = "raft_membership:learner\r\n"});
+  const std::string nodes = "--nodes=" + learner->address().to_string();
+  EXPECT_EQ(line_of(cli({"status", nodes}).out, "n4").at(2), "learner");
+  const Json json = Json::parse(cli({"status", nodes, "--json"}).out);
+  EXPECT_EQ(json["nodes"][0]["role"], "learner");
+}
+
 // Monitoring may name only one node, which need not be the leader.
 TEST_F(CliStatus, FindsAllMembersThroughAnyOne) {
   run();
@@ -148,7 +156,7 @@ TEST(CliStatusHealth, AMinorityFailsAndSaysWhatIsMissing) {
   const CliRun result = cli({"status", "--nodes", alone->address().to_string()});
   EXPECT_EQ(result.exit_code, kExitFailed);
   EXPECT_THAT(result.out, HasSubstr("1 of 3 members up"));
-  EXPECT_THAT(result.out, HasSubstr("2 must be up"));
+  EXPECT_THAT(result.out, HasSubstr("needs at least 2 to accept writes"));
 }
 
 // For example as localhost and as 127.0.0.1, or by its own port and by the single port.
@@ -159,7 +167,7 @@ TEST(CliStatusHealth, ANodeWithTwoAddressesCountsOnce) {
       cli({"status", "--nodes", one->address().to_string() + "," + same->address().to_string()});
   EXPECT_EQ(result.exit_code, kExitFailed);
   EXPECT_THAT(result.out, HasSubstr("1 of 3 members up"));
-  EXPECT_THAT(result.out, HasSubstr("2 must be up"));
+  EXPECT_THAT(result.out, HasSubstr("needs at least 2 to accept writes"));
 }
 
 TEST(CliStatusHealth, NoLeaderFails) {
@@ -167,7 +175,7 @@ TEST(CliStatusHealth, NoLeaderFails) {
   const CliRun result = cli({"status", "--nodes", candidate->address().to_string()});
   EXPECT_EQ(result.exit_code, kExitFailed);
   EXPECT_THAT(result.out, HasSubstr("leader: none"));
-  EXPECT_THAT(result.out, HasSubstr("ask again"));
+  EXPECT_THAT(result.out, HasSubstr("try again"));
 }
 
 TEST(CliStatusHealth, TheLeaderOfTheHighestTermCounts) {
@@ -189,7 +197,7 @@ TEST(CliStatusHealth, NodesThatHangCostOneSecondTogether) {
   EXPECT_LT(Clock::now() - start, 3s);
   EXPECT_EQ(result.exit_code, kExitFailed);
   EXPECT_THAT(result.out, HasSubstr("unreachable (timed out)"));
-  EXPECT_THAT(result.out, HasSubstr("unreachable (no answer in time)"));
+  EXPECT_THAT(result.out, HasSubstr("unreachable (request timed out)"));
 }
 
 TEST(CliStatusHealth, NodesThatEachServeAloneAreNoCluster) {
@@ -199,7 +207,7 @@ TEST(CliStatusHealth, NodesThatEachServeAloneAreNoCluster) {
     return cli(
         {"status", "--nodes", one->address().to_string() + "," + other->address().to_string()});
   };
-  const CliRun result = status_of("raft_cluster_id:a\r\n", "raft_cluster_id:b\r\n");
+  const CliRun result = status_of("raft_shard_id:a\r\n", "raft_shard_id:b\r\n");
   EXPECT_EQ(result.exit_code, kExitFailed);
   EXPECT_THAT(result.out, HasSubstr("belong to different clusters"));
   EXPECT_EQ(status_of("run_id:a\r\n", "run_id:b\r\n").exit_code, kExitFailed);

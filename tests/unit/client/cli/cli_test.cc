@@ -41,7 +41,7 @@ TEST(CliUsage, HelpListsTheCommands) {
   for (const auto& args : {Args{"--help"}, Args{"-h"}, Args{"help"}}) {
     const CliRun run = cli(args);
     EXPECT_EQ(run.exit_code, kExitOk);
-    for (const char* command : {"status", "put", "get", "del", "incr", "bench", "import"}) {
+    for (const char* command : {"status", "put", "get", "bench", "export", "import"}) {
       EXPECT_THAT(run.out, HasSubstr(std::string("\n  ") + command + " "));
     }
   }
@@ -54,7 +54,7 @@ TEST(CliUsage, HelpOfACommandListsItsFlagsAndTheCommonOnes) {
     EXPECT_EQ(run.exit_code, kExitOk);
     for (const char* flag : {"--n", "--clients", "--pipeline", "--value_size", "--read_share",
                              "--duration_s", "--warmup_s", "--keyspace", "--patience_s", "--once",
-                             "--incr", "--nodes", "--timeout_ms", "--json"}) {
+                             "--type", "--nodes", "--timeout_ms", "--json"}) {
       EXPECT_THAT(run.out, HasSubstr(std::string("\n  ") + flag)) << flag;
     }
   }
@@ -69,13 +69,18 @@ TEST(CliUsage, AWrongCommandLineIsExplainedAndSendsNothing) {
     EXPECT_THAT(run.err, HasSubstr("See: raftkv-cli "));
     EXPECT_EQ(run.out, "");
   };
-  expect_usage({}, "no command is given");
+  expect_usage({}, "no command specified");
   expect_usage({"pet"}, "unknown command 'pet'");
   expect_usage({"help", "pet"}, "unknown command 'pet'");
-  expect_usage({"get"}, "get: --key is missing");
+  expect_usage({"del", "k"}, "unknown command 'del'; use redis-cli");
+  expect_usage({"members", "rm"}, "unknown command 'members rm'; use one of: members list");
+  expect_usage({"members", "--json"}, "'members' requires a subcommand");
+  expect_usage({"status", "-h", "127.0.0.1", "-p", "7001"}, "--nodes HOST:PORT");
+  expect_usage({"status", "--shard", "0"}, "--shard must be a number from 1 to 32");
+  expect_usage({"get"}, "get: --key is required");
   expect_usage({"get", "--key", "k", "--color"}, "get: unknown flag --color");
-  expect_usage({"get", "--key", "k", "--nodes", "here"}, "--nodes: 'here' is not an address");
-  expect_usage({"bench", "--clients", "1001"}, "--clients takes a number from 1 to 1000");
+  expect_usage({"get", "--key", "k", "--nodes", "here"}, "--nodes: invalid address 'here'");
+  expect_usage({"bench", "--clients", "1001"}, "--clients must be a number from 1 to 1000");
 }
 
 TEST_F(CliKv, PutPrintsOk) {
@@ -103,15 +108,6 @@ TEST_F(CliKv, GetOfAMissingKeyPrintsNilAndFails) {
   EXPECT_EQ(result.out, "(nil)\n");
 }
 
-TEST_F(CliKv, DelAndIncrPrintTheirNumber) {
-  EXPECT_EQ(run(text(":1"), {"del", "--key", "k"}).out, "1\n");
-  EXPECT_THAT(asked_, ElementsAre(Args{"DEL", "k"}));
-  EXPECT_EQ(run(text(":-41"), {"incr", "--key", "k", "--by", "-42"}).out, "-41\n");
-  EXPECT_THAT(asked_, ElementsAre(Args{"INCRBY", "k", "-42"}));
-  run(text(":1"), {"incr", "--key", "k"});
-  EXPECT_THAT(asked_, ElementsAre(Args{"INCRBY", "k", "1"}));
-}
-
 TEST_F(CliKv, JsonIsOneObjectPerLine) {
   EXPECT_EQ(Json::parse(run(bulk("v"), {"get", "--key", "k", "--json"}).out),
             (Json{{"ok", true}, {"key", "k"}, {"value", "v"}}));
@@ -119,9 +115,7 @@ TEST_F(CliKv, JsonIsOneObjectPerLine) {
             (Json{{"ok", true}, {"key", "k"}, {"value", nullptr}}));
   EXPECT_EQ(Json::parse(run(ok(), {"put", "--key", "k", "--value", "v", "--json"}).out),
             (Json{{"ok", true}, {"key", "k"}}));
-  EXPECT_EQ(Json::parse(run(text(":5"), {"incr", "--key", "k", "--json"}).out),
-            (Json{{"ok", true}, {"key", "k"}, {"value", 5}}));
-  const CliRun failed = run(text("-WRONGTYPE x"), {"incr", "--key", "k", "--json"});
+  const CliRun failed = run(text("-WRONGTYPE x"), {"get", "--key", "k", "--json"});
   EXPECT_EQ(failed.exit_code, kExitFailed);
   EXPECT_EQ(Json::parse(failed.out),
             (Json{{"ok", false}, {"kind", "server"}, {"error", "WRONGTYPE x"}}));
@@ -133,15 +127,13 @@ TEST_F(CliKv, JsonOfBytesThatAreNotTextIsStillJson) {
 }
 
 TEST_F(CliKv, AnUnknownOutcomeHasAnExitCodeOfItsOwnAndSaysWhatIsInDoubt) {
-  const CliRun incr = run(hang_up(), {"incr", "--key", "k"});
-  EXPECT_EQ(incr.exit_code, kExitUnknown);
-  EXPECT_THAT(incr.err, HasSubstr("outcome unknown: "));
-  EXPECT_THAT(incr.err, HasSubstr("the increment may or may not have been done"));
-  EXPECT_EQ(asked_.size(), 1U);
-  const CliRun del = run(text("-UNKNOWN leadership lost"), {"del", "--key", "k"});
-  EXPECT_EQ(del.exit_code, kExitUnknown);
-  EXPECT_THAT(del.err, HasSubstr("may or may not have been deleted"));
-  EXPECT_EQ(asked_.size(), 1U);
+  timeout_ms_ = "300";
+  for (const Answer& answer : {hang_up(), text("-UNKNOWN leadership lost")}) {
+    const CliRun result = run(answer, {"put", "k", "v"});
+    EXPECT_EQ(result.exit_code, kExitUnknown);
+    EXPECT_THAT(result.err, HasSubstr("outcome unknown: "));
+    EXPECT_THAT(result.err, HasSubstr("The value may or may not have been written"));
+  }
 }
 
 TEST_F(CliKv, PutAndGetAreRepeatedUntilTheDeadline) {
@@ -154,9 +146,9 @@ TEST_F(CliKv, PutAndGetAreRepeatedUntilTheDeadline) {
 
 TEST_F(CliKv, ADefiniteFailureIsReportedAsSuch) {
   timeout_ms_ = "300";
-  const CliRun result = run(text("-CLUSTERDOWN no leader"), {"incr", "--key", "k"});
+  const CliRun result = run(text("-CLUSTERDOWN no leader"), {"put", "k", "v"});
   EXPECT_EQ(result.exit_code, kExitFailed);
-  EXPECT_THAT(result.err, HasSubstr("nothing was changed"));
+  EXPECT_THAT(result.err, HasSubstr("Nothing was changed"));
   EXPECT_THAT(result.err, HasSubstr("raftkv-cli status"));
 }
 
@@ -191,7 +183,7 @@ TEST_F(CliPassword, ComesFromTheEnvironmentOrAFile) {
   setenv("REDISCLI_AUTH", "right", 1);
   EXPECT_EQ(get().out, "v\n");
   setenv("RAFTKV_PASSWORD", "wrong", 1);
-  EXPECT_THAT(get().err, HasSubstr("the server refused: WRONGPASS"));
+  EXPECT_THAT(get().err, HasSubstr("request refused: WRONGPASS"));
   const std::string file = ::testing::TempDir() + "/cli_password." + std::to_string(getpid());
   std::ofstream(file) << "right\nolder\n";
   EXPECT_EQ(get({"--password_file", file}).out, "v\n");
@@ -204,9 +196,9 @@ TEST_F(CliPassword, ComesFromTheEnvironmentOrAFile) {
 TEST_F(CliPassword, IsAskedForWithAClearMessage) {
   const CliRun result = get();
   EXPECT_EQ(result.exit_code, kExitFailed);
-  EXPECT_THAT(result.err, HasSubstr("NOAUTH Authentication required.; give the password with"));
+  EXPECT_THAT(result.err, HasSubstr("NOAUTH Authentication required. Specify the password with"));
   EXPECT_THAT(cli({"status", "--nodes", node_.address().to_string()}).out,
-              HasSubstr("Give the nodes' password with --password_file, or in RAFTKV_PASSWORD"));
+              HasSubstr("Specify the password with --password_file or RAFTKV_PASSWORD"));
 }
 
 // This error is for the whole connection, and not an answer to AUTH.
@@ -215,7 +207,7 @@ TEST_F(CliPassword, HidesNoRefusalOfTheConnection) {
   node_.answer_with([](const Args&) {
     return Answer{.bytes = "-DENIED Redis is running in protected mode\r\n", .close = true};
   });
-  EXPECT_THAT(get().err, HasSubstr("the server refused: DENIED"));
+  EXPECT_THAT(get().err, HasSubstr("request refused: DENIED"));
 }
 
 TEST_F(CliPassword, DoesNotHarmWhereNoneIsWanted) {
@@ -239,22 +231,20 @@ TEST(CliNodes, ComeFromTheEnvironmentUnlessGiven) {
 }
 
 TEST(Cli, HelpsUsersOfOtherTools) {
-  EXPECT_THAT(cli({"set", "k", "v"}).err, HasSubstr("did you mean put?"));
+  EXPECT_THAT(cli({"set", "k", "v"}).err, HasSubstr("did you mean 'put'?"));
   EXPECT_THAT(cli({"lpush", "k", "v"}).err, HasSubstr("use redis-cli"));
-  EXPECT_THAT(cli({"statsu"}).err, HasSubstr("'statsu', did you mean status?"));
+  EXPECT_THAT(cli({"statsu"}).err, HasSubstr("'statsu' (did you mean 'status'?)"));
   EXPECT_THAT(cli({"--version"}).out, HasSubstr("raftkv-cli "));
 }
 
 TEST(CliNodes, OneThatIsFrozenIsNotWaitedFor) {
   FakeNode frozen([](const Args&) { return silence(); });
-  FakeNode node([](const Args&) { return text(":1"); });
-  const auto begun = std::chrono::steady_clock::now();
-  // This write must not be sent twice. If the frozen node got it, the client would have to wait for
-  // the deadline.
-  const CliRun run = cli({"del", "k", "--timeout_ms=60000", "--nodes",
+  FakeNode node([](const Args& args) { return args[0] == "RAFT.SESSION" ? text(":1") : ok(); });
+  const CliRun run = cli({"put", "k", "v", "--timeout_ms=60000", "--nodes",
                           frozen.address().to_string() + "," + node.address().to_string()});
-  EXPECT_EQ(run.out, "1\n") << run.err;
-  EXPECT_LT(std::chrono::steady_clock::now() - begun, std::chrono::seconds(30));
+  EXPECT_EQ(run.out, "OK\n") << run.err;
+  // The client would have waited for the reply to any other request.
+  for (const Args& request : frozen.requests()) EXPECT_EQ(request[0], "PING");
 }
 
 TEST(Cli, TakesAKeyWithoutItsFlagAndANodeByItsName) {
@@ -263,7 +253,7 @@ TEST(Cli, TakesAKeyWithoutItsFlagAndANodeByItsName) {
   EXPECT_EQ(got.out, "v\n") << got.err;
   const CliRun wrong = cli({"transfer", "--to", "x2"});
   EXPECT_EQ(wrong.exit_code, kExitUsage);
-  EXPECT_THAT(wrong.err, HasSubstr("a node's id, such as 2 or n2"));
+  EXPECT_THAT(wrong.err, HasSubstr("a node ID such as 2 or n2"));
 }
 
 }  // namespace

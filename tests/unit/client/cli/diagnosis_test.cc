@@ -106,9 +106,9 @@ TEST_F(DiagnosisTest, ANodeThatRunsIsNotToBeStarted) {
   seen(2).active = false;
   EXPECT_THAT(rules(), ElementsAre("cut-off"));
   const Finding finding = diagnose(status)->findings.at(0);
-  EXPECT_EQ(finding.what, "n2 runs, but is cut off from the leader. n2 has not answered.");
+  EXPECT_EQ(finding.what, "n2 is running, but is cut off from the leader. n2 has not answered.");
   EXPECT_THAT(finding.advice, StartsWith("Fix the network"));
-  lose(2, "no answer in time", Connection::Failure::kNoAnswer);
+  lose(2, "request timed out", Connection::Failure::kNoAnswer);
   EXPECT_THAT(rules(), ElementsAre("hangs"));
   EXPECT_EQ(diagnose(status)->findings.at(0).what, kSilent.what) << "it is said only once";
 }
@@ -136,9 +136,9 @@ TEST_F(DiagnosisTest, NobodyIsToldToForceANewClusterWhileAMajorityRuns) {
   node(1).findings = {
       {"error", Rule::kMajority, 0, "No majority.", "Start n2, or --force_new_cluster."}};
   summarize(status);
-  EXPECT_THAT(diagnose(status)->findings.at(0).what, StartsWith("3 of 3 voters run, but"));
+  EXPECT_THAT(diagnose(status)->findings.at(0).what, StartsWith("3 of 3 voters are running, but"));
   EXPECT_THAT(diagnose(status)->findings.at(0).advice, Not(HasSubstr("force")));
-  EXPECT_THAT(diagnose(status)->findings.at(0).advice, HasSubstr("--cluster with the new ones"));
+  EXPECT_THAT(diagnose(status)->findings.at(0).advice, HasSubstr("--cluster to the new addresses"));
   lose(2, "Connection refused");
   lose(3, "Connection refused");
   seen(2).active = seen(3).active = false;
@@ -153,10 +153,11 @@ TEST_F(DiagnosisTest, FoundersThatWaitForTheSameNodeShareAFinding) {
       {"error", Rule::kFounding, 1, "n1 has no cluster yet: it waits for n3.", "Do.", "n3"}};
   node(2).findings = {
       {"error", Rule::kFounding, 2, "n2 has no cluster yet: it waits for n3.", "Do.", "n3"}};
-  EXPECT_THAT(
-      diagnose(status)->findings,
-      ElementsAre(Finding{"error", Rule::kFounding, 0,
-                          "n1 and n2 have no cluster yet: each waits for n3.", "Do.", "n3"}));
+  EXPECT_THAT(diagnose(status)->findings,
+              ElementsAre(Finding{
+                  "error", Rule::kFounding, 0,
+                  "n1 and n2 have not bootstrapped the cluster yet: they are waiting for n3.",
+                  "Do.", "n3"}));
   node(2).findings[0].awaits = "n1 and n3";
   EXPECT_THAT(rules(), ElementsAre("founding", "founding"));
 }
@@ -174,21 +175,21 @@ TEST_F(DiagnosisTest, TheAdviceFollowsTheReasonOfARefusal) {
     lose(2, error, failure);
     return diagnose(status)->findings.at(0).advice;
   };
-  EXPECT_THAT(advice("ERR max number of clients reached"), HasSubstr("raise maxclients"));
-  EXPECT_THAT(advice("DENIED Redis is running in protected mode"), HasSubstr("no password"));
+  EXPECT_THAT(advice("ERR max number of clients reached"), HasSubstr("Increase maxclients"));
+  EXPECT_THAT(advice("DENIED Redis is running in protected mode"), HasSubstr("without a password"));
   EXPECT_THAT(advice("WRONGPASS invalid username-password pair"), HasSubstr("SIGHUP"));
   EXPECT_THAT(advice("WRONGPASS invalid username-password pair"), StartsWith("Check --user"));
-  EXPECT_THAT(advice("NOTLS in any words"), StartsWith("Give --tls"));
-  EXPECT_THAT(advice("?", Connection::Failure::kNoAnswer), HasSubstr("stopped"));
-  EXPECT_THAT(advice("?", Connection::Failure::kOutdatedCertificate), StartsWith("Renew"));
+  EXPECT_THAT(advice("NOTLS in any words"), StartsWith("Specify --tls"));
+  EXPECT_THAT(advice("?", Connection::Failure::kNoAnswer), HasSubstr("suspended"));
+  EXPECT_THAT(advice("?", Connection::Failure::kOutdatedCertificate), HasSubstr("must be renewed"));
   EXPECT_THAT(advice("ERR a key named WRONGPASS requires TLS"), HasSubstr("firewall"));
   EXPECT_THAT(advice("timed out"), HasSubstr("firewall"));
 }
 
 TEST_F(DiagnosisTest, ANodeOfAnotherClusterIsNamed) {
-  node(1).cluster_id = "aaaa";
-  node(2).cluster_id = "aaaa";
-  node(3).cluster_id = "bbbb";
+  node(1).shard_id = "aaaa";
+  node(2).shard_id = "aaaa";
+  node(3).shard_id = "bbbb";
   EXPECT_THAT(rules(), ElementsAre("other-cluster"));
   EXPECT_EQ(diagnose(status)->summary, "");
 }
@@ -237,13 +238,13 @@ TEST(CliDoctor, ReportsToScriptsByItsExitCode) {
   const ClosedPort dead;
   run = cli({"doctor", "--nodes", dead.address().to_string()});
   EXPECT_EQ(run.exit_code, 2);
-  EXPECT_THAT(run.err, HasSubstr("no node could be asked"));
+  EXPECT_THAT(run.err, HasSubstr("could not query any node"));
   EXPECT_THAT(run.err, HasSubstr("Connection refused"));
 }
 
 TEST(CliDoctor, RecognizesAnotherProtocolByItsFirstByte) {
-  for (const auto& [bytes, advice] : {std::pair{"HTTP/1.1 400 Bad Request\r\n", "speaks HTTP"},
-                                      std::pair{"\x15\x03\x03", "speaks TLS"}}) {
+  for (const auto& [bytes, advice] : {std::pair{"HTTP/1.1 400 Bad Request\r\n", "an HTTP port"},
+                                      std::pair{"\x15\x03\x03", "expects TLS"}}) {
     const FakeNode node([answer = Answer{.bytes = bytes}](const Args&) { return answer; });
     EXPECT_THAT(cli({"doctor", "--nodes", node.address().to_string()}).err, HasSubstr(advice));
   }

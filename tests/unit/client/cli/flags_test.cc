@@ -69,22 +69,22 @@ TEST(Flags, AValueMayLookLikeAFlagOrHaveAnEqualsSign) {
 }
 
 TEST(Flags, SayWhatIsWrong) {
-  EXPECT_EQ(error_of({}), "--key is missing");
-  EXPECT_EQ(error_of({"--key"}), "--key needs a value");
+  EXPECT_EQ(error_of({}), "--key is required");
+  EXPECT_EQ(error_of({"--key"}), "--key requires a value");
   EXPECT_EQ(error_of({"--kee=1"}), "unknown flag --kee; did you mean --key?");
   EXPECT_EQ(error_of({"--colour=1"}), "unknown flag --colour");
-  EXPECT_EQ(error_of({"-p", "7001"}), "the nodes are given as --nodes HOST:PORT");
-  EXPECT_EQ(error_of({"--key=a", "--key=b"}), "--key is given twice");
-  EXPECT_EQ(error_of({"key"}), "unexpected argument 'key': flags begin with --");
-  EXPECT_EQ(error_of({"-key=a"}), "unexpected argument '-key=a': flags begin with --");
+  EXPECT_EQ(error_of({"-p", "7001"}), "specify the nodes with --nodes HOST:PORT");
+  EXPECT_EQ(error_of({"--key=a", "--key=b"}), "--key was specified more than once");
+  EXPECT_EQ(error_of({"key"}), "unexpected argument 'key'; flags start with --");
+  EXPECT_EQ(error_of({"-key=a"}), "unexpected argument '-key=a'; flags start with --");
   for (const std::string bad : {"", "x", "1x", "101", "-11", "99999999999999999999", "1.5"}) {
-    EXPECT_EQ(error_of({"--n=" + bad}), "--n takes a number from -10 to 100, not '" + bad + "'");
+    EXPECT_EQ(error_of({"--n=" + bad}), "--n must be a number from -10 to 100, not '" + bad + "'");
   }
   for (const std::string bad : {"", "x", "1.1", "-0.1", "nan", "inf"}) {
     EXPECT_EQ(error_of({"--part=" + bad}),
-              "--part takes a number from 0.0 to 1.0, not '" + bad + "'");
+              "--part must be a number from 0.0 to 1.0, not '" + bad + "'");
   }
-  EXPECT_EQ(error_of({"--json=maybe"}), "--json takes true or false, not 'maybe'");
+  EXPECT_EQ(error_of({"--json=maybe"}), "--json must be true or false, not 'maybe'");
 }
 
 TEST(Flags, HelpNamesEachWithItsDefault) {

@@ -81,7 +81,7 @@ TEST(WatchView, SaysSoIfNobodyAnswers) {
   status.nodes.emplace_back(Address{"10.0.0.1", 7001}).error = "timed out";
   WatchView view;
   view.update(std::move(status));
-  EXPECT_EQ(view.render(80, 24)[0].text, "No node answers.");
+  EXPECT_EQ(view.render(80, 24)[0].text, "No node is reachable.");
 }
 
 TEST(Screen, BreaksSentencesBetweenWords) {

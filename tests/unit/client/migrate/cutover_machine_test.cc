@@ -60,18 +60,20 @@ TEST(CutoverMachine, AFailureSaysWhetherTheSourceTakesWrites) {
   constexpr ErrorCode kIo = ErrorCode::kIo;
   constexpr ErrorCode kFailed = ErrorCode::kOther;
   constexpr ErrorCode kUnknown = ErrorCode::kOutcomeUnknown;
-  expect(trace_of({}, {{kPausing, kUnknown}}), kFailed, "cause\nThe cutover has not taken place");
+  expect(trace_of({}, {{kPausing, kUnknown}}), kFailed, "cause\nThe cutover was not performed");
   expect(trace_of({}, {{kPausing, kIo}}, {.was_already_fenced = true, .undo_command = "UNDO"}),
-         kFailed, "undo it by: UNDO");
-  expect(trace_of({}, {{kFencing, kIo}}), kFailed, "cause\nThe source takes the writes again");
+         kFailed, "remove it, run: UNDO");
+  expect(trace_of({}, {{kFencing, kIo}}), kFailed, "cause\nThe source is accepting writes again");
   expect(trace_of({}, {{kCompleting, kIo}}, {.has_ended_migrate = true}), kFailed,
-         "Start raftkv-cli migrate again");
+         "Restart 'raftkv-cli migrate'");
   expect(trace_of({}, {{kCompleting, kIo}, {kInspecting, kIo}}), kUnknown, "may still be fenced");
-  expect(trace_of({}, {{kCompleting, kIo}, {kLoweringFence, kIo}}), kUnknown, "undo that by: UNDO");
+  expect(trace_of({}, {{kCompleting, kIo}, {kLoweringFence, kIo}}), kUnknown,
+         "remove it, run: UNDO");
   expect(trace_of({}, {{kDeciding, kIo}, {kInspecting, ErrorCode::kCancelled}}), kFailed,
          "must stay fenced");
-  expect(trace_of({}, {{kDeciding, kUnknown}}), kUnknown, "The source stays fenced");
-  expect(trace_of({.reverse = true}, {{kReversing, kIo}}), kFailed, "is done, but not --reverse");
+  expect(trace_of({}, {{kDeciding, kUnknown}}), kUnknown, "The source remains fenced");
+  expect(trace_of({.reverse = true}, {{kReversing, kIo}}), kFailed,
+         "succeeded, but --reverse failed");
 }
 
 // The two sides of a cutover. An attempt that fails may have had its effect.

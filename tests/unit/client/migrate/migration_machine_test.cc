@@ -49,7 +49,7 @@ TEST(MigrationMachine, AnInterruptedStreamIsResumed) {
 
 TEST(MigrationMachine, ACompleteCopyIsKeptUntilEachPrimaryHasSentTheNextOne) {
   MigrationMachine machine(Copy::kComplete);
-  EXPECT_TRUE(machine.step(answers(1, 2)).contains("all keys are copied again"));
+  EXPECT_TRUE(machine.step(answers(1, 2)).contains("all keys will be copied again"));
   EXPECT_EQ(machine.state(), kRequestingCopies);
   EXPECT_EQ(path_of(machine, {answers(3, 0), kLost, kDone, answers(3, 0)}),
             (Path{kAwaitingFiles, kReconnecting, kConnecting, kAwaitingFiles}));
@@ -61,7 +61,7 @@ TEST(MigrationMachine, ACompleteCopyIsKeptUntilEachPrimaryHasSentTheNextOne) {
 TEST(MigrationMachine, ACommandThatConcernsOtherPrimariesDiscardsTheCopyAtOnce) {
   MigrationMachine machine(Copy::kComplete);
   EXPECT_EQ(path_of(machine, {answers(0, 2), kDone, kFlushed}).back(), kDiscardingCopy);
-  EXPECT_EQ(machine.step(kDone), "FLUSHALL; connecting again");
+  EXPECT_EQ(machine.step(kDone), "FLUSHALL; reconnecting");
   EXPECT_FALSE(machine.has_complete_copy());
   EXPECT_EQ(path_of(machine, {kDone, answers(2, 0), kDone}),
             (Path{kConnecting, kAwaitingFiles, kCopying}));
@@ -91,7 +91,7 @@ TEST(MigrationMachine, TheSourceIsNotMadeToForkForEver) {
     for (int i = 1; i < MigrationMachine::kFailedCopiesMax; ++i)
       ASSERT_EQ(path_of(machine, {answers(1, 0), kLost, kDone}).back(), kConnecting);
     EXPECT_EQ(path_of(machine, {answers(1, 0), kLost}).back(), kEnded);
-    EXPECT_TRUE(machine.reason().starts_with("lost, again and again"));
+    EXPECT_TRUE(machine.reason().starts_with("lost; the copy has failed repeatedly"));
   }
 }
 

@@ -24,11 +24,11 @@ class FakeShards {
   };
 
   FakeShards() {
-    Topology topology{.deployment = "d"};
+    Topology topology{.cluster_id = "d"};
     for (const uint32_t number : {1, 2, 3}) {
       const ShardNode node{1, "host", static_cast<uint16_t>(7000 + number), "host", 1};
       topology.shards[number] = {
-          .grant = {.token = 100 + number}, .cluster_id = "c", .nodes = {node}};
+          .grant = {.token = 100 + number}, .shard_id = "c", .nodes = {node}};
     }
     topology.slots.assign(SlotSet::all(), {.shard = 1, .epoch = 1});
     for (const auto& [number, info] : topology.shards)
@@ -77,7 +77,7 @@ class FakeShards {
   size_t count(const std::string& name) const { return all(name).size(); }
 
   // Runs before an action has its effect; an error replaces that effect. The names are "read 1",
-  // "read all", "MIGRATE 1" and the like, "copy", "catch up", "final" and "close".
+  // "read all", "FENCE 1" and the like, "copy", "catch up", "final" and "close".
   std::map<std::string, std::function<Result<>()>> on;
   std::map<uint32_t, ShardReport> shards;
   std::map<uint32_t, int64_t> clock_lead_ms;
@@ -116,11 +116,11 @@ class FakeShards {
     const std::vector<std::string>& words = action.command;
     if (words.empty()) return 0;
     const auto slots_at = [&words](size_t i) { return SlotSet::parse(words[i]).value(); };
-    if (words[1] == "MIGRATE") return static_cast<int64_t>(raise_epoch(slots_at(2)));
+    if (words[1] == "FENCE") return static_cast<int64_t>(raise_epoch(slots_at(2)));
     if (words[1] == "LEARN") learn(action.shard, Topology::decode(words[2]).value());
     if (words[1] == "HANDOFF") hand_off(slots_at(2), std::stoi(words[4]));
     if (words[1] == "IMPORT") {
-      EXPECT_TRUE(record(action.shard).importing.empty() && !record(action.shard).trimming);
+      EXPECT_TRUE(record(action.shard).importing.empty() && !record(action.shard).cleaning);
       record(action.shard).importing = slots_at(3);
       record(action.shard).import_epoch = std::stoull(words[4]);
     }

@@ -51,7 +51,7 @@ TEST_F(SlotMover, TakesTheStepsOfAMigrationInTheirOrder) {
   std::string steps;
   for (const Performed& one : performed) steps += one.name + ", ";
   EXPECT_EQ(steps,
-            "read 1, read 2, read all, MIGRATE 1, read 1, LEARN 2, read 2, IMPORT 2, read 1, copy, "
+            "read 1, read 2, read all, FENCE 1, read 1, LEARN 2, read 2, IMPORT 2, read 1, copy, "
             "read 1, read 2, catch up, PAUSE 1, final, HANDOFF 1, close, read 1, read 2, ");
   EXPECT_THAT(all("HANDOFF 1")[0].command,
               ElementsAre("RAFT.SHARD", "HANDOFF", "0-99", "2", "2", "102", "feed", "777"));
@@ -79,8 +79,8 @@ TEST_F(SlotMover, IgnoresAThirdShardThatIsDown) {
 
 TEST_F(SlotMover, ChangesNothingWhileAnotherMoverLives) {
   begin_import(3, other_slots, 1499);
-  EXPECT_THAT(move(), HasSubstr("shard 3 (host:7003) is importing slots from another raftkv-cli"));
-  EXPECT_EQ(count("MIGRATE 1"), 0U);
+  EXPECT_THAT(move(), HasSubstr("shard 3 (host:7003) is busy with a slot move started by another"));
+  EXPECT_EQ(count("FENCE 1"), 0U);
   EXPECT_GE(seen.now, 3s);
 }
 
@@ -91,23 +91,23 @@ TEST_F(SlotMover, EndsTheImportsThatDeadMoversHaveLeftAtBothShards) {
   on["read 2"] = [this] { return shards[2].import_idle_ms += 10, Result<>(); };
   EXPECT_EQ(move(), "done");
   EXPECT_TRUE(record(1).importing.empty());
-  EXPECT_EQ(count("MIGRATE 3"), 1U);
-  EXPECT_EQ(count("MIGRATE 1"), 2U);
+  EXPECT_EQ(count("FENCE 3"), 1U);
+  EXPECT_EQ(count("FENCE 1"), 2U);
   EXPECT_GE(shards[2].import_idle_ms, 1500);
 }
 
-TEST_F(SlotMover, BeginsTheImportOnlyAfterTheTrim) {
-  record(2).trimming = true;
-  on["read 2"] = [this] { return record(2).trimming = seen.now < 20s, Result<>(); };
+TEST_F(SlotMover, BeginsTheImportOnlyAfterTheCleanup) {
+  record(2).cleaning = true;
+  on["read 2"] = [this] { return record(2).cleaning = seen.now < 20s, Result<>(); };
   EXPECT_EQ(move(), "done");
-  EXPECT_THAT(all("read 2")[2].progress, HasSubstr("waits until foreign keys are deleted"));
+  EXPECT_THAT(all("read 2")[2].progress, HasSubstr("waiting for key cleanup"));
 }
 
 // --- catching up, and the pause ------------------------------------------------------------------
 
 TEST_F(SlotMover, HandsNothingOffIfTheClocksDifferAfterTheCopy) {
   on["copy"] = [this] { return clock_lead_ms[2] = -5000, Result<>(); };
-  EXPECT_THAT(move(), HasSubstr("has a clock that is 4999 ms behind that of shard 1"));
+  EXPECT_THAT(move(), HasSubstr("clock skew: it is 4999 ms behind shard 1"));
   EXPECT_EQ(count("PAUSE 1"), 0U);
 }
 
@@ -131,7 +131,7 @@ TEST_F(SlotMover, NeverPausesTheSourceForATargetThatIsTooSlow) {
   each_round_takes(501ms);
   seen.link.behind_bytes = 3 << 20;
   EXPECT_THAT(move(),
-              HasSubstr("does not catch up with the writes to these slots, and is 3.0 MiB"));
+              HasSubstr("is 3.0 MiB behind and cannot keep up with the writes to these slots"));
   EXPECT_EQ(count("PAUSE 1"), 0U);
   EXPECT_EQ(count("copy"), 1U);
   EXPECT_TRUE(record(2).importing.empty());
@@ -151,7 +151,7 @@ TEST_F(SlotMover, StaysPatientWhileTheLagShrinks) {
 TEST_F(SlotMover, DoublesThePauseUpToASecondAndGivesUpAfterTen) {
   on["PAUSE 1"] = fails(ErrorCode::kErrorReply, "TRYAGAIN not committed yet", 2);
   on["HANDOFF 1"] = fails(ErrorCode::kErrorReply, "TRYAGAIN there are writes");
-  EXPECT_THAT(move(), HasSubstr("does not catch up"));
+  EXPECT_THAT(move(), HasSubstr("cannot keep up"));
   std::string pauses;
   for (const MoverAction& pause : all("PAUSE 1")) pauses += pause.command[2] + " ";
   EXPECT_EQ(pauses, "100 200 400 800 1000 1000 1000 1000 1000 1000 ");
@@ -172,9 +172,9 @@ TEST_F(SlotMover, BeginsAgainWithANewTokenAndGivesUpAfterTenAttempts) {
   for (const MoverAction& copy : all("copy")) tokens.insert(copy.token);
   EXPECT_EQ(tokens.size(), 10U);
   EXPECT_EQ(count("close"), 10U);
-  EXPECT_EQ(count("MIGRATE 1"), 11U);  // the last one aborts
+  EXPECT_EQ(count("FENCE 1"), 11U);  // the last one aborts
   ASSERT_EQ(warnings().size(), 9U);
-  EXPECT_EQ(warnings()[0], "shard 1 -> 2  slots 0-99: the link has ended; attempt 2 begins");
+  EXPECT_EQ(warnings()[0], "shard 1 -> 2  slots 0-99: the link has ended; starting attempt 2");
   EXPECT_TRUE(record(2).importing.empty());
 }
 
@@ -188,19 +188,20 @@ TEST_F(SlotMover, TakesNoSecondSnapshotForATargetWithoutRoom) {
 
 TEST_F(SlotMover, GivesUpIfTheTargetRefusesTheImport) {
   on["IMPORT 2"] = fails(ErrorCode::kErrorReply, "ERR no");
-  EXPECT_EQ(move(), "shard 2 (host:7002) does not begin the import: ERR no");
+  EXPECT_EQ(move(), "shard 2 (host:7002) could not start the import: ERR no");
   EXPECT_EQ(count("IMPORT 2"), 1U);
 }
 
 TEST_F(SlotMover, BeginsAgainAfterEachCommandThatTimesOut) {
-  for (const char* name : {"MIGRATE 1", "LEARN 2", "IMPORT 2", "PAUSE 1", "HANDOFF 1"})
+  for (const char* name : {"FENCE 1", "LEARN 2", "IMPORT 2", "PAUSE 1", "HANDOFF 1"})
     on[name] = fails(ErrorCode::kTimedOut, "timed out", 1);
   EXPECT_EQ(move(), "done");
-  EXPECT_THAT(warnings(), ElementsAre(HasSubstr("(host:7001) fails at RAFT.SHARD MIGRATE: timed"),
-                                      HasSubstr("(host:7002) fails at RAFT.SHARD LEARN: timed"),
-                                      HasSubstr("(host:7002) does not begin the import: timed"),
-                                      HasSubstr("(host:7001) does not answer: timed"),
-                                      HasSubstr("(host:7001) does not answer: timed")));
+  EXPECT_THAT(warnings(),
+              ElementsAre(HasSubstr("(host:7001) failed to run RAFT.SHARD FENCE: timed"),
+                          HasSubstr("(host:7002) failed to run RAFT.SHARD LEARN: timed"),
+                          HasSubstr("(host:7002) could not start the import: timed"),
+                          HasSubstr("(host:7001) did not respond: timed"),
+                          HasSubstr("(host:7001) did not respond: timed")));
 }
 
 TEST_F(SlotMover, FindsThatAHandoffWithoutAReplyHasTakenEffect) {
@@ -209,7 +210,7 @@ TEST_F(SlotMover, FindsThatAHandoffWithoutAReplyHasTakenEffect) {
     return make_error(ErrorCode::kErrorReply, "UNKNOWN no quorum");
   };
   EXPECT_EQ(move(), "done");
-  EXPECT_EQ(count("MIGRATE 1"), 1U);
+  EXPECT_EQ(count("FENCE 1"), 1U);
 }
 
 TEST_F(SlotMover, NamesBothErrorsIfTheSourceStaysSilent) {
@@ -218,19 +219,20 @@ TEST_F(SlotMover, NamesBothErrorsIfTheSourceStaysSilent) {
     return make_error(ErrorCode::kErrorReply, "UNKNOWN no quorum");
   };
   EXPECT_EQ(move(),
-            "shard 1 (host:7001) fails at RAFT.SHARD HANDOFF: UNKNOWN no quorum; and it is silent");
+            "shard 1 (host:7001) failed to run RAFT.SHARD HANDOFF: UNKNOWN no quorum; in addition, "
+            "it is silent");
 }
 
 TEST_F(SlotMover, DoesNotBeginAgainAfterAnAbort) {
   on["copy"] = [this] { return raise_epoch(SlotSet({5, 5})), std::unexpected<Error>("NOIMPORT"); };
-  EXPECT_EQ(move(), "raftkv-cli shards abort, or another mover, has ended the migration");
-  EXPECT_EQ(count("MIGRATE 1"), 1U);
+  EXPECT_EQ(move(), "the move was cancelled by 'raftkv-cli shards abort' or by another slot move");
+  EXPECT_EQ(count("FENCE 1"), 1U);
 }
 
 TEST_F(SlotMover, HandsOffOnlyToTheGroupThatHasTheImport) {
   on["copy"] = [this] { return record(1).topology.shards[2].grant = {1, 555}, Result<>(); };
   on["HANDOFF 1"] = fails(ErrorCode::kErrorReply, "ERR another grant");
-  EXPECT_EQ(move(), "shard 2 (host:7002) has been replaced or removed meanwhile");
+  EXPECT_EQ(move(), "shard 2 (host:7002) was replaced or removed during the move");
   EXPECT_EQ(all("HANDOFF 1")[0].command[5], "102");
 }
 
@@ -240,15 +242,16 @@ TEST_F(SlotMover, GivesWayIfItsSourceImports) {
     begin_import(1, other_slots, 0);
     return make_error(ErrorCode::kErrorReply, "ERR a shard can't hand slots off while it imports");
   };
-  EXPECT_THAT(move(), HasSubstr("shard 1 (host:7001) is importing slots from another"));
+  EXPECT_THAT(move(), HasSubstr("shard 1 (host:7001) is busy with a slot move started by another"));
   EXPECT_TRUE(record(2).importing.empty());
   EXPECT_EQ(record(1).importing, other_slots);
 }
 
 TEST_F(SlotMover, SaysThatTheSlotsAreHandedOffIfTheTargetDoesNotHearOfIt) {
   gossips = false;
-  EXPECT_THAT(move(), testing::StartsWith("they are handed off, and will be served, but shard 2 "
-                                          "(host:7002) has not heard of that yet"));
+  EXPECT_THAT(move(), testing::StartsWith(
+                          "the slots were handed off and the move will complete, but shard 2 "
+                          "(host:7002) has not been notified of the handoff yet"));
   EXPECT_GE(seen.now, 10s);
 }
 
@@ -265,25 +268,24 @@ class AbortedImport : public testing::Test, public FakeShards {
 TEST_F(AbortedImport, LeavesALaterMigrationOfItsSlotsAlone) {
   begin_import(3, slots, 0);
   EXPECT_EQ(run(machine), "done");
-  EXPECT_EQ(count("MIGRATE 1"), 0U);
+  EXPECT_EQ(count("FENCE 1"), 0U);
   EXPECT_TRUE(record(2).importing.empty());
 }
 
 TEST_F(AbortedImport, IsNoErrorIfTheHandoffWins) {
-  on["MIGRATE 1"] = [this] {
-    return hand_off(slots, 2), make_error(ErrorCode::kErrorReply, "ERR");
-  };
+  on["FENCE 1"] = [this] { return hand_off(slots, 2), make_error(ErrorCode::kErrorReply, "ERR"); };
   EXPECT_EQ(run(machine), "done");
 }
 
 TEST_F(AbortedImport, FailsIfTheEpochStays) {
-  on["MIGRATE 1"] = fails(ErrorCode::kErrorReply, "NOPERM");
-  EXPECT_EQ(run(machine), "shard 1 (host:7001) fails at RAFT.SHARD MIGRATE: NOPERM");
+  on["FENCE 1"] = fails(ErrorCode::kErrorReply, "NOPERM");
+  EXPECT_EQ(run(machine), "shard 1 (host:7001) failed to run RAFT.SHARD FENCE: NOPERM");
 }
 
 TEST_F(AbortedImport, FailsIfTheTargetKeepsImporting) {
   on["read 2"] = [this] { return record(2).importing = slots, Result<>(); };
-  EXPECT_THAT(run(machine), HasSubstr("shard 2 (host:7002) has not heard of a handoff"));
+  EXPECT_THAT(run(machine),
+              HasSubstr("shard 2 (host:7002) has not been notified of a slot handoff"));
   EXPECT_GE(seen.now, 2s);
 }
 

@@ -108,7 +108,7 @@ TEST_F(Logins, OnlyTheWrongPasswordsOfItsOwnConnectionRefuseARightOne) {
   set_user("app", "on >right");
   use_up_guesses();
   EXPECT_FALSE(logs_in("app", "one more"));
-  EXPECT_THAT(world.run({"AUTH", "app", "right"}), HasSubstr("too many wrong passwords"));
+  EXPECT_THAT(world.run({"AUTH", "app", "right"}), HasSubstr("too many failed login attempts"));
   world.client.guesses_passwords = false;  // as on another connection from that address
   EXPECT_TRUE(logs_in("app", "right"));
 }
@@ -134,9 +134,8 @@ TEST_F(Logins, FailureEventsAreRateLimitedAndOmitTheInput) {
   logs_in("a password in the wrong place", "x");
   for (int i = 0; i < 5; ++i) logs_in("app", "wrong");
   access.audit().tick(world.host.monotonic_us_field + Audit::kFailureIntervalUs);
-  EXPECT_THAT(events,
-              ElementsAre("The client 127.0.0.1:50007 has failed to log in as an unknown user.",
-                          HasSubstr("as app, the last of 5 failed logins")));
+  EXPECT_THAT(events, ElementsAre("Client 127.0.0.1:50007 failed to log in as an unknown user.",
+                                  HasSubstr("as app (the latest of 5 failed logins")));
 }
 
 TEST_F(Logins, EveryAuditedRaftCommandIsASentenceInTheEventsAndVerbatimInTheLog) {
@@ -167,7 +166,7 @@ TEST(AuditedCommands, AreAllAdministrativeOnesThatControlSomething) {
       " raft.session|list raft.snapshot|info raft.upgrade|status raft.shard|state"
       " raft.shard|offer raft.shard|verify"
       // No client can run these.
-      " raft.shard|trimmed raft.shard|adopted raft.shard|replaced"
+      " raft.shard|cleaned raft.shard|adopted raft.shard|replaced"
       // Routine work, or writes of keys.
       " bgrewriteaof bgsave save client|no-evict replconf pfdebug raft.backup|done raft.evict"
       " raft.import|apply raft.backup|digest raft.backup|verified"

@@ -28,15 +28,15 @@ TEST(ClusterSecrets, AreReadOnePerLine) {
   const auto wrong = [](const std::string& text) {
     return ClusterSecrets::parse(text).error().text;
   };
-  EXPECT_EQ(wrong(""), "it is empty");
-  EXPECT_EQ(wrong(" \n\n"), "it is empty");
+  EXPECT_EQ(wrong(""), "the file is empty");
+  EXPECT_EQ(wrong(" \n\n"), "the file is empty");
   EXPECT_EQ(wrong(kOldSecret + "\nhunter2\n"),
-            "line 2 has 7 bytes, and a secret needs at least 32");
+            "the secret on line 2 is too short (7 bytes); at least 32 bytes are required");
   // For HMAC, zero bytes are the same as no secret.
-  EXPECT_EQ(wrong(std::string(40, '\0')), "line 1 has zero bytes, and a secret is text");
+  EXPECT_EQ(wrong(std::string(40, '\0')), "line 1 contains a NUL byte; a secret must be text");
   std::string many;
   for (int i = 0; i < 17; ++i) many += kOldSecret + "\n";
-  EXPECT_EQ(wrong(many), "it has more than 16 lines");
+  EXPECT_EQ(wrong(many), "the file contains more than 16 secrets");
 }
 
 TEST(ClusterSecrets, AreReadAgainAndStayInForceWhenTheFileIsSpoilt) {
@@ -47,7 +47,7 @@ TEST(ClusterSecrets, AreReadAgainAndStayInForceWhenTheFileIsSpoilt) {
   EXPECT_THAT(missing.error().text, AllOf(HasSubstr("--cluster_secret_file=" + path),
                                           HasSubstr("No such file"), HasSubstr("/dev/urandom")));
   write("short\n");
-  EXPECT_THAT(ClusterSecrets::open(path).error().text, HasSubstr("line 1 has 5 bytes"));
+  EXPECT_THAT(ClusterSecrets::open(path).error().text, HasSubstr("line 1 is too short (5 bytes)"));
   write(kOldSecret + "\n");
   auto secrets = ClusterSecrets::open(path);
   ASSERT_TRUE(secrets) << secrets.error();

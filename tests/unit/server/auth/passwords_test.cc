@@ -53,14 +53,14 @@ TEST_F(PasswordsTest, EachLineIsAPassword) {
 }
 
 TEST_F(PasswordsTest, AnInvalidFileIsRefusedWithAReason) {
-  EXPECT_THAT(error(""), HasSubstr("there is no password in it"));
-  EXPECT_THAT(error("\n\r\n"), HasSubstr("there is no password in it"));
-  EXPECT_THAT(error(std::string(513, 'x')), HasSubstr("more than 512 bytes"));
+  EXPECT_THAT(error(""), HasSubstr("the file contains no password"));
+  EXPECT_THAT(error("\n\r\n"), HasSubstr("the file contains no password"));
+  EXPECT_THAT(error(std::string(513, 'x')), HasSubstr("longer than 512 bytes"));
   EXPECT_EQ(error(std::string(512, 'x')), "none");
   EXPECT_THAT(error(std::string(20'000, '\n')), HasSubstr("too large"));
   std::string many;
   for (int i = 0; i < 17; ++i) many += std::to_string(i) + "\n";
-  EXPECT_THAT(error(many), HasSubstr("more than 16 passwords"));
+  EXPECT_THAT(error(many), HasSubstr("at most 16 passwords"));
   const auto missing = Passwords::read("/nowhere/passwords");
   ASSERT_FALSE(missing);
   EXPECT_EQ(missing.error().text,

@@ -148,7 +148,7 @@ TEST_F(BloomFilters, WrongCallsCreateNothing) {
       {"BF.RESERVE k 0.1 1 EXPANSION 32769", "-ERR expansion must be in the range [0, 32768]"},
       {"BF.RESERVE k 0.1 1 EXPANSION 2 NONSCALING", "-Nonscaling filters cannot expand"},
       {"BF.RESERVE k 5e-324 1", "-ERR could not create filter"},
-      {"BF.RESERVE k 0.01 1073741824", "-ERR a Bloom filter may have at most 512 MiB"},
+      {"BF.RESERVE k 0.01 1073741824", "-ERR a Bloom filter cannot exceed 512 MiB"},
       {"BF.RESERVE text 0.1 1", "-WRONGTYPE"},
       {"BF.INSERT k CAPACITY 0 ITEMS a", "-Bad capacity"},
       {"BF.INSERT k ERROR nan ITEMS a", "-Bad error rate"},
@@ -221,7 +221,7 @@ TEST_F(BloomFilters, HostileHeadersAreRefused) {
   EXPECT_THAT(load_header([](Header& h) {
                 h.filters[1].bits = 8 * (h.filters[1].bytes = Bloom::kBytesMax);
               }),
-              HasSubstr("at most 512 MiB"));
+              HasSubstr("cannot exceed 512 MiB"));
   EXPECT_EQ(run("EXISTS k"), "0");
 }
 
@@ -254,8 +254,9 @@ TEST_F(BloomFilters, AFilterThatRaftKVCannotHoldIsNamed) {
     const bool named = !value && value.error().kind == storage::PayloadError::Kind::kUnsupported;
     return named ? value.error().text : "";
   };
-  EXPECT_EQ(error_with(9, 3), "of the module MBbloom-- in its format 3");
-  EXPECT_EQ(error_with(15, 4), "with a Bloom filter that RedisBloom before 2.2 has created");
+  EXPECT_EQ(error_with(9, 3), "from module MBbloom-- with encoding version 3");
+  EXPECT_EQ(error_with(15, 4),
+            "with a Bloom filter created by a RedisBloom version older than 2.2");
 }
 
 TEST(BloomModule, ItIsShownAsInRedis) {

@@ -18,7 +18,7 @@ TEST(CombineSets, ReadsASetOnceHoweverOftenItIsNamed) {
   }
   std::vector<std::string> sorted = {"ZINTERSTORE", "d", "17"};
   sorted.resize(3 + 17, "s");
-  EXPECT_EQ(world.call(sorted), "-ERR a call can combine the same set 16 times at most");
+  EXPECT_EQ(world.call(sorted), "-ERR the same set cannot be specified more than 16 times");
 }
 
 TEST(Scores, HaveTheFewestDigitsThatReadBackInEachReply) {

@@ -73,7 +73,7 @@ TEST_F(Command, DocsDescribeArguments) {
   use_resp3();
   EXPECT_EQ(run("COMMAND DOCS getex"),
             "{'getex': {"
-            "'summary': 'Returns the string of a key and sets or removes its TTL.', "
+            "'summary': 'Returns the string stored at a key and sets or removes its TTL.', "
             "'since': '6.2.0', 'group': 'string', 'complexity': 'O(1)', "
             "'arguments': [{'name': 'key', 'type': 'key', 'key_spec_index': 0}, "
             "{'name': 'expiration', 'type': 'oneof', 'flags': (optional), 'arguments': ["
@@ -97,6 +97,19 @@ TEST_F(Command, DocsSayWhatIsDeprecated) {
   EXPECT_THAT(run("COMMAND DOCS substr"),
               testing::HasSubstr("'doc_flags': (deprecated), 'deprecated_since': '2.0.0', "
                                  "'replaced_by': '`GETRANGE`'"));
+}
+
+TEST_F(Command, DocsFlagInternalCommandsAndTheirSubcommands) {
+  use_resp3();
+  for (const char* name : {"raft.backup", "raft.import", "raft.shard", "raft.snapshot",
+                           "raft.evict", "raft.setting", "raft.shard|fence"}) {
+    const std::string docs = run(std::string("COMMAND DOCS ") + name);
+    EXPECT_THAT(docs.substr(0, docs.find("'subcommands'")),
+                testing::HasSubstr("'doc_flags': (syscmd)"));
+  }
+  EXPECT_THAT(run("COMMAND DOCS get raft.once raft.session raft.members raft.transfer raft.upgrade "
+                  "raft.resetclock raft.events raft.findings"),
+              testing::Not(testing::HasSubstr("doc_flags")));
 }
 
 TEST_F(Command, DocsLeaveOutWhatIsNotThere) {
@@ -151,6 +164,11 @@ TEST_F(Command, ListFilters) {
   EXPECT_EQ(run("COMMAND LIST FILTERBY"), "-ERR syntax error");
   EXPECT_EQ(run("COMMAND LIST FILTERBY FOO bar"), "-ERR syntax error");
   EXPECT_THAT(run("COMMAND LIST"), testing::HasSubstr("'command', 'command|count', "));
+}
+
+TEST_F(Command, HelpSaysWhetherACommandIsInternal) {
+  EXPECT_THAT(run("RAFT.SHARD HELP"), testing::StartsWith("[RAFT.SHARD is an internal command"));
+  EXPECT_THAT(run("RAFT.MEMBERS HELP"), testing::StartsWith("[RAFT.MEMBERS <subcommand>"));
 }
 
 TEST_F(Command, HelpListsSubcommands) {

@@ -123,4 +123,12 @@ class DataWorld {
   data::Keyspace::Digest digest() const { return databases.digest(now); }
 };
 
+// Replaces a placeholder of tests/support/command_calls.h: LONG, HUGE or DUMP:key.
+inline std::string expand_placeholder(const std::string& word, DataWorld& world) {
+  if (word == "LONG" || word == "HUGE") return std::string(word == "LONG" ? 500 : 70'000, 'w');
+  if (!word.starts_with("DUMP:")) return word;
+  const std::string quoted = world.call({"DUMP", word.substr(5)});
+  return quoted.substr(1, quoted.size() - 2);
+}
+
 }  // namespace raftkv::test

@@ -134,7 +134,7 @@ TEST_F(Dump, DamagedPayloadsChangeNothing) {
   EXPECT_EQ(restore({"REPLACE"}, ""), "-ERR DUMP payload version or checksum are wrong");
   EXPECT_EQ(restore({"REPLACE"}, sealed("\0\x05v"s)), "-ERR Bad data format");
   EXPECT_EQ(restore({"REPLACE"}, sealed("\x07\x01\0"s)),
-            "-ERR RaftKV can't hold keys of the module AAAAAAAAA");
+            "-ERR RaftKV cannot store keys from module AAAAAAAAA");
   EXPECT_EQ(restore({"REPLACE"}, sealed("\0\x01v"s)), "OK");
   EXPECT_EQ(world.run("GET k"), "'v'");
 }

@@ -32,7 +32,7 @@ TEST(Failover, SaysWhyNot) {
               "-ERR FAILOVER target HOST and PORT is not a replica.\r\n");
   }
   EXPECT_THAT(world.run({"FAILOVER", "TO", "127.0.0.1", "7003", "FORCE", "TIMEOUT", "5"}),
-              HasSubstr("can't be forced"));
+              HasSubstr("cannot be forced"));
   world.host.lead(2);
   EXPECT_EQ(world.run({"FAILOVER"}), "-ERR FAILOVER is not valid when server is a replica.\r\n");
   EXPECT_THAT(world.host.transfers_field, IsEmpty());
@@ -40,8 +40,8 @@ TEST(Failover, SaysWhyNot) {
 
 TEST(ClusterReplicas, AreTheMembersThatFollow) {
   LocalWorld world;
-  const std::string leader = cluster_node_name(world.host.cluster_id(), 1);
-  const std::string follower = cluster_node_name(world.host.cluster_id(), 2);
+  const std::string leader = cluster_node_name(world.host.shard_id(), 1);
+  const std::string follower = cluster_node_name(world.host.shard_id(), 2);
   EXPECT_THAT(world.run({"CLUSTER", "REPLICAS", leader}), StartsWith("*2\r\n$"));
   EXPECT_THAT(world.run({"CLUSTER", "SLAVES", leader}), HasSubstr(follower + " 127.0.0.1:7002@"));
   EXPECT_EQ(world.run({"CLUSTER", "REPLICAS", follower}),
@@ -52,18 +52,18 @@ TEST(ClusterReplicas, AreTheMembersThatFollow) {
 TEST(ClusterCountFailureReports, KnowsWhomTheLeaderMisses) {
   LocalWorld world;
   world.host.status_field.peers[0].active = false;
-  const std::string silent = cluster_node_name(world.host.cluster_id(), 2);
-  const std::string alive = cluster_node_name(world.host.cluster_id(), 3);
+  const std::string silent = cluster_node_name(world.host.shard_id(), 2);
+  const std::string alive = cluster_node_name(world.host.shard_id(), 3);
   EXPECT_EQ(world.run({"CLUSTER", "COUNT-FAILURE-REPORTS", silent}), ":1\r\n");
   EXPECT_EQ(world.run({"CLUSTER", "COUNT-FAILURE-REPORTS", alive}), ":0\r\n");
 }
 
 TEST(Refused, CommandsSayWhy) {
   LocalWorld world;
-  EXPECT_THAT(world.run({"CLUSTER", "ADDSLOTS", "1"}), HasSubstr("has an owner"));
+  EXPECT_THAT(world.run({"CLUSTER", "ADDSLOTS", "1"}), HasSubstr("cannot be assigned"));
   EXPECT_THAT(world.run({"CLUSTER", "BUMPEPOCH"}), HasSubstr("elections"));
   EXPECT_THAT(world.run({"CLUSTER", "RESET", "HARD"}), HasSubstr("RAFT.MEMBERS REMOVE"));
-  EXPECT_THAT(world.run({"MODULE", "LOAD", "x.so"}), HasSubstr("no modules"));
+  EXPECT_THAT(world.run({"MODULE", "LOAD", "x.so"}), HasSubstr("cannot be loaded"));
 }
 
 TEST(Debug, IsRefusedUnlessAllowed) {

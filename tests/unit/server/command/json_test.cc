@@ -108,8 +108,8 @@ TEST_F(JsonCommands, InvalidTextIsRefusedAfterItsLastValidToken) {
                                                 {"{\"\xff\":1}", 1},
                                                 {R"( {"a\"]" : [-1.5E+3, null} )", 25}}) {
     EXPECT_EQ(error_of({"JSON.SET", "k", "$", text}),
-              fmt::format("-ERR invalid JSON after byte {}: wrong syntax, invalid UTF-8, or a "
-                          "number that is too large",
+              fmt::format("-ERR invalid JSON after byte {}: syntax error, invalid UTF-8, or "
+                          "number out of range",
                           offset))
         << text;
   }
@@ -282,8 +282,8 @@ TEST_F(JsonCommands, NoWriteOrReplyIsTooLarge) {
 
 TEST_F(JsonCommands, PathsThatMultiplyAreRefused) {
   store(json_nested(100));
-  EXPECT_THAT(error_of({"JSON.DEL", "k", "$..*..*..*..*..*..*"}), HasSubstr("too many steps"));
-  EXPECT_THAT(get("$" + json_repeated("[0,0]", 90) + ".x"), HasSubstr("too many steps"));
+  EXPECT_THAT(error_of({"JSON.DEL", "k", "$..*..*..*..*..*..*"}), HasSubstr("too expensive"));
+  EXPECT_THAT(get("$" + json_repeated("[0,0]", 90) + ".x"), HasSubstr("too expensive"));
   EXPECT_THAT(get("$[?" + json_repeated("(", 1000)), HasSubstr("more than 32 levels"));
   EXPECT_THAT(get("$" + json_repeated(".a", 70'000)), HasSubstr("longer than"));
 }
@@ -291,7 +291,7 @@ TEST_F(JsonCommands, PathsThatMultiplyAreRefused) {
 // Neither limit can stop RE2, so its work is judged before.
 TEST_F(JsonCommands, APatternThatWouldTakeTooMuchIsNotRun) {
   store("[\"" + std::string(100'000, 'a') + "\"]");
-  EXPECT_THAT(get("$[?@=~'a[ab]{999}[ab]{999}c']"), HasSubstr("too many steps"));
+  EXPECT_THAT(get("$[?@=~'a[ab]{999}[ab]{999}c']"), HasSubstr("too expensive"));
   EXPECT_EQ(get("$[?@=~'a[ab]{99}c']"), "[]");
   store(R"(["a"])");
   for (const auto& [times, fits] : {std::pair(2U, true), {400U, false}}) {
@@ -314,15 +314,14 @@ TEST_F(JsonCommands, PatternsAreChargedForTheirWork) {
   store('[' + json_repeated(R"("user1234",)", 19'999) + R"("a777"])");
   EXPECT_EQ(get(R"($[?match(@,'\\p{L}{1,20}777')])"), R"(["a777"])");
   store(R"(["a"])");
-  EXPECT_THAT(get(any_of_patterns(R"(\\pL{900})", 1)), HasSubstr("too many steps"));
-  EXPECT_THAT(get(any_of_patterns(json_repeated(R"(\\pL|)", 2000), 1)),
-              HasSubstr("too many steps"));
+  EXPECT_THAT(get(any_of_patterns(R"(\\pL{900})", 1)), HasSubstr("too expensive"));
+  EXPECT_THAT(get(any_of_patterns(json_repeated(R"(\\pL|)", 2000), 1)), HasSubstr("too expensive"));
   // These patterns come from the document. Each is found to be invalid only at its end.
   std::string patterns;
   for (int i = 0; i < 500; ++i)
     patterns += fmt::format("\"(?i){}({}\",", json_repeated(R"(\\pL)", 400), i);
   store('[' + patterns + "0]");
-  EXPECT_THAT(get("$[?'a'=~@]"), HasSubstr("too many steps"));
+  EXPECT_THAT(get("$[?'a'=~@]"), HasSubstr("too expensive"));
 }
 
 TEST_F(JsonCommands, PerlClassesAreUnicodeAsInRedis) {

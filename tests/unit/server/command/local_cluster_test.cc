@@ -17,7 +17,7 @@ using testing::ElementsAre;
 using testing::HasSubstr;
 
 std::string name_of(const LocalWorld& world, uint64_t id) {
-  return cluster_node_name(world.host.cluster_id_field, id);
+  return cluster_node_name(world.host.shard_id_field, id);
 }
 
 std::vector<std::string> lines_of(const std::string& text) {

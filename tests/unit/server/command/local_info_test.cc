@@ -383,7 +383,7 @@ TEST(InfoRaft, ReportsThePeersOnTheLeader) {
   EXPECT_EQ(fields.at("raft_syncs"), "7");
   EXPECT_EQ(fields.at("raft_sync_us_last"), "321");
   EXPECT_EQ(fields.at("raft_sync_histogram"), "100us=1,200us=4,more=2");
-  EXPECT_EQ(fields.at("raft_cluster_id"), world.host.cluster_id_field);
+  EXPECT_EQ(fields.at("raft_shard_id"), world.host.shard_id_field);
   EXPECT_EQ(fields.at("raft_members"), "3");
   EXPECT_EQ(fields.at("raft_peer0"),
             "id=2,addr=127.0.0.1:7002,role=voter,match=97,next=99,lag=3,active=1,silent_ms=12,"

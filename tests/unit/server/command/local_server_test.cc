@@ -96,12 +96,13 @@ TEST(Shutdown, IsRefusedAtTheStandalonePort) {
   LocalWorld world;
   world.client.standalone = true;
   const std::string reply = world.run({"shutdown", "nosave"});
-  EXPECT_THAT(reply, testing::StartsWith("-ERR SHUTDOWN is for one node"));
-  EXPECT_THAT(reply, testing::HasSubstr("own port (that of n1, which leads now: 127.0.0.1:7001)"));
+  EXPECT_THAT(reply, testing::StartsWith("-ERR SHUTDOWN applies to a single node"));
+  EXPECT_THAT(reply,
+              testing::HasSubstr("node instead (the current leader is n1 at 127.0.0.1:7001)"));
   EXPECT_EQ(world.host.shutdowns_field, 0);
   EXPECT_FALSE(world.client.close_after_reply);
   EXPECT_THAT(world.run({"CONFIG", "REWRITE"}),
-              testing::StartsWith("-ERR CONFIG REWRITE is for one node"));
+              testing::StartsWith("-ERR CONFIG REWRITE applies to a single node"));
 }
 
 TEST(Shutdown, RefusesWhatContradictsItself) {

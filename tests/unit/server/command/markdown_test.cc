@@ -25,16 +25,22 @@ size_t bars_in(const std::string& line) {
   return bars;
 }
 
+auto has_row(const std::string& name) {
+  return testing::AnyOf(testing::HasSubstr("| `" + name + "` |"),
+                        testing::HasSubstr("| `" + name + " <"),
+                        testing::HasSubstr("| `" + name + " ["));
+}
+
 TEST(Markdown, HasARowForEveryCommandAndSubcommand) {
   const std::string text = commands_markdown(CommandTable::instance());
   for (const CommandSpec* spec : CommandTable::instance().all()) {
     std::string name = spec->name;
     std::ranges::transform(name, name.begin(), ::toupper);
-    EXPECT_THAT(text, testing::HasSubstr("| `" + name + "` |"));
+    EXPECT_THAT(text, has_row(name));
     for (const CommandSpec& subcommand : spec->subcommands) {
       std::string second = subcommand.name;
       std::ranges::transform(second, second.begin(), ::toupper);
-      EXPECT_THAT(text, testing::HasSubstr("| `" + name + " " + second + "` |"));
+      EXPECT_THAT(text, has_row(name + " " + second));
     }
   }
 }
@@ -51,6 +57,22 @@ TEST(Markdown, HasRowsOfEqualWidthBehindAHeading) {
   EXPECT_EQ(lines.front(), "# Commands");
   EXPECT_EQ(std::ranges::count(lines, "## String"), 1);
   EXPECT_EQ(std::ranges::count(lines, "## Generic"), 1);
+}
+
+TEST(Markdown, ListsInternalCommandsOnlyInTheLastChapter) {
+  const std::string text = commands_markdown(CommandTable::instance());
+  const size_t last = text.rfind("\n## ");
+  EXPECT_THAT(text.substr(last), testing::StartsWith("\n## Internal commands\n"));
+  EXPECT_GT(text.find("| `RAFT.EVICT` |"), last);
+  EXPECT_GT(text.find("| `RAFT.SHARD FENCE` |"), last);
+  EXPECT_LT(text.rfind("| `RAFT.MEMBERS ADD <"), last);
+}
+
+TEST(Markdown, ShowsTheSyntaxAndReleaseOfRaftCommands) {
+  const std::string text = commands_markdown(CommandTable::instance());
+  const size_t row = text.find("| `RAFT.MEMBERS REMOVE <id> [FORCE]` |");
+  ASSERT_NE(row, std::string::npos);
+  EXPECT_THAT(text.substr(row, text.find('\n', row) - row), testing::HasSubstr("| RaftKV 1.0 |"));
 }
 
 TEST(Markdown, IsTheSameEveryTime) {

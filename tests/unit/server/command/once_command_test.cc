@@ -27,19 +27,19 @@ TEST(OnceAdmission, TakesWritesWithAndWithoutAck) {
 
 TEST(OnceAdmission, RefusesInvalidNumbers) {
   EXPECT_THAT(error_of("RAFT.ONCE x 1 INCR k"), testing::HasSubstr("RAFT.SESSION OPEN"));
-  EXPECT_THAT(error_of("RAFT.ONCE 0 1 INCR k"), testing::StartsWith("ERR the session"));
+  EXPECT_THAT(error_of("RAFT.ONCE 0 1 INCR k"), testing::StartsWith("ERR session ID"));
   for (const char* sequence : {"0", "-1", "x", "1.5", "9223372036854775808"}) {
     EXPECT_THAT(error_of(std::string("RAFT.ONCE 1 ") + sequence + " INCR k"),
-                testing::StartsWith("ERR the sequence number"));
+                testing::StartsWith("ERR RAFT.ONCE sequence number"));
   }
-  EXPECT_THAT(error_of("RAFT.ONCE 1 5 ACK 0 INCR k"), testing::StartsWith("ERR ACK"));
-  EXPECT_THAT(error_of("RAFT.ONCE 1 5 ACK"), testing::StartsWith("ERR ACK"));
-  EXPECT_THAT(error_of("RAFT.ONCE 1 5 ACK 6 INCR k"), testing::HasSubstr("must not be above"));
+  EXPECT_THAT(error_of("RAFT.ONCE 1 5 ACK 0 INCR k"), testing::StartsWith("ERR RAFT.ONCE ACK"));
+  EXPECT_THAT(error_of("RAFT.ONCE 1 5 ACK"), testing::StartsWith("ERR RAFT.ONCE ACK"));
+  EXPECT_THAT(error_of("RAFT.ONCE 1 5 ACK 6 INCR k"), testing::HasSubstr("must not be greater"));
 }
 
 TEST(OnceAdmission, RefusesWhatItCanNotCarry) {
   EXPECT_EQ(error_of("RAFT.ONCE 1 1"), "ERR wrong number of arguments for 'raft.once' command");
-  EXPECT_THAT(error_of("RAFT.ONCE 1 1 ACK 1"), testing::HasSubstr("carries no command"));
+  EXPECT_THAT(error_of("RAFT.ONCE 1 1 ACK 1"), testing::HasSubstr("requires a command"));
   EXPECT_THAT(error_of("RAFT.ONCE 1 1 NOPE k"), testing::StartsWith("ERR unknown command 'NOPE'"));
   EXPECT_EQ(error_of("RAFT.ONCE 1 1 INCR"), "ERR wrong number of arguments for 'incr' command");
   EXPECT_THAT(error_of("RAFT.ONCE 1 1 GET k"), testing::HasSubstr("only writes"));
@@ -65,14 +65,14 @@ TEST(SessionAdmission, TakesAndRefusesArguments) {
   EXPECT_EQ(error_of("RAFT.SESSION OPEN TTL 60 RESP 3"), "ERR syntax error");
   for (const char* ttl : {"0", "-1", "x", "315360001"}) {
     EXPECT_THAT(error_of(std::string("RAFT.SESSION OPEN TTL ") + ttl),
-                testing::HasSubstr("from 1 to 315360000"));
+                testing::HasSubstr("between 1 and 315360000"));
   }
   EXPECT_EQ(error_of("RAFT.SESSION CLOSE 5"), "");
-  EXPECT_THAT(error_of("RAFT.SESSION CLOSE x"), testing::StartsWith("ERR the session"));
+  EXPECT_THAT(error_of("RAFT.SESSION CLOSE x"), testing::StartsWith("ERR session ID"));
   EXPECT_EQ(error_of("RAFT.SESSION LIST"), "");
   EXPECT_EQ(error_of("RAFT.SESSION LIST FROM 5"), "");
   EXPECT_EQ(error_of("RAFT.SESSION LIST 5"), "ERR syntax error");
-  EXPECT_THAT(error_of("RAFT.SESSION LIST FROM x"), testing::StartsWith("ERR the session"));
+  EXPECT_THAT(error_of("RAFT.SESSION LIST FROM x"), testing::StartsWith("ERR session ID"));
 }
 
 TEST(OnceKeys, AreThoseOfTheCarriedCommand) {

@@ -114,12 +114,12 @@ TEST(LatencyReport, ReportsWhatToDo) {
   CommandTiming timing;
   EXPECT_THAT(latency_report(timing, 1), HasSubstr("CONFIG SET latency-monitor-threshold"));
   timing.configure({.latency_threshold_ms = 5});
-  EXPECT_EQ(latency_report(timing, 1), "Nothing has taken 5 ms or longer.\n");
+  EXPECT_EQ(latency_report(timing, 1), "No latency spikes of 5 ms or more have been recorded.\n");
   timing.latency().add("command", 7000, 100);
   timing.latency().add("command", 9000, 102);
   EXPECT_THAT(latency_report(timing, 104),
-              HasSubstr("command: 2 times (average 8 ms, mean deviation 1 ms, one every 2.00 s). "
-                        "The worst ever took 9 ms."));
+              HasSubstr("command: 2 latency spikes (average 8 ms, mean deviation 1 ms, "
+                        "one every 2.00 s). All-time maximum: 9 ms."));
   EXPECT_THAT(latency_report(timing, 104), HasSubstr("CONFIG SET slowlog-log-slower-than 5000"));
   timing.configure({.slower_than_us = 5000, .latency_threshold_ms = 5});
   EXPECT_THAT(latency_report(timing, 104), Not(HasSubstr("CONFIG SET slowlog")));

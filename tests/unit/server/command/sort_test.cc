@@ -83,7 +83,7 @@ TEST(Sort, RefusesToReturnCopiesWithoutEnd) {
   words.resize(1002);
   world.call(words);
   EXPECT_EQ(world.run("SORT l BY nosort GET h*->f"),
-            "-ERR SORT would return more than 128 MiB of copies");
+            "-ERR SORT would copy more than 128 MiB into the reply");
   EXPECT_EQ(world.run("SORT l BY nosort LIMIT 0 2 GET no*->f"), "[nil, nil]");
 }
 
@@ -94,7 +94,7 @@ TEST(Sort, RefusesLongPatternsForManyElements) {
   const std::string pattern = std::string(100'000, 'x') + "*";
   for (const std::vector<std::string>& words : std::vector<std::vector<std::string>>{
            {"SORT", "l", "BY", pattern}, {"SORT", "l", "GET", pattern, "STORE", "d"}}) {
-    EXPECT_EQ(world.call(words), "-ERR SORT would look for too many long names");
+    EXPECT_EQ(world.call(words), "-ERR SORT patterns would expand to more than 2 GiB of key names");
   }
   EXPECT_EQ(world.call({"SORT", "l", "LIMIT", "0", "1", "GET", pattern}), "[nil]");
 }

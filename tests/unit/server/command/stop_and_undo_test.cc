@@ -33,12 +33,7 @@ class StoppedWorld final : public KeyListener {
 
   std::vector<std::string> words_of(std::string_view call) {
     std::vector<std::string> words = test::split_words(call);
-    for (std::string& word : words) {
-      if (word == "LONG" || word == "HUGE") word.assign(word == "LONG" ? 500 : 70'000, 'w');
-      if (!word.starts_with("DUMP:")) continue;
-      const std::string quoted = world_.call({"DUMP", word.substr(5)});
-      word = quoted.substr(1, quoted.size() - 2);
-    }
+    for (std::string& word : words) word = test::expand_placeholder(word, world_);
     return words;
   }
 

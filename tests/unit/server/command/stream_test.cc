@@ -136,8 +136,8 @@ TEST(StreamCommands, LimitHowOftenOneCallRepeatsAnArgument) {
     read.insert(read.end(), times, "0");
     std::vector<std::string> claim = {"XCLAIM", "s", "g", "c", "0"};
     claim.insert(claim.end(), times, "1-1");
-    EXPECT_EQ(world.call(read).starts_with("-ERR a call can read the same stream"), times == 17);
-    EXPECT_EQ(world.call(claim).starts_with("-ERR XCLAIM can claim the same entry"), times == 17);
+    EXPECT_EQ(world.call(read).starts_with("-ERR the same stream cannot be"), times == 17);
+    EXPECT_EQ(world.call(claim).starts_with("-ERR the same entry cannot be"), times == 17);
   }
 }
 
@@ -160,7 +160,7 @@ TEST(StreamCommands, LongNamesOfFieldsDoNotMakeRepliesLargerThanTheStream) {
   EXPECT_LT(world.run("DUMP s").size(), 2 * world.keyspace.live_memory());
 }
 
-constexpr char kRepeated[] = "-ERR the reply would have more than 32 MB of repeated values";
+constexpr char kRepeated[] = "-ERR reply would contain more than 32 MB of repeated values";
 
 TEST(StreamCommands, ThatRepeatLargeEntriesAreRefusedAndChangeNothing) {
   DataWorld world;

@@ -32,21 +32,32 @@ Finding first(const ClusterStatus& cluster) {
   return findings(cluster).front();
 }
 
+TEST(Findings, TheSummaryHasTheAgesOfTheNewestAndOldestRestorePoints) {
+  ClusterStatus cluster = cluster_of(3);
+  cluster.backups.all = {{.location = "/b", .age_s = 19, .window_s = 600}};
+  EXPECT_THAT(first(cluster).what,
+              HasSubstr("newest restore point is 19 s old, and its oldest is 10 min old."));
+}
+
 TEST(Findings, AQuietClusterIsReportedInOneSentence) {
   EXPECT_THAT(findings(cluster_of(3)), SizeIs(1));
   EXPECT_EQ(first(cluster_of(3)).severity, Severity::kGood);
-  EXPECT_EQ(first(cluster_of(3)).what,
-            "All is well: n1 leads, 3 of 3 nodes answer. One may be taken down.");
+  EXPECT_EQ(
+      first(cluster_of(3)).what,
+      "All is well: n1 is the leader; 3 of 3 nodes are reachable. One node can be stopped safely.");
   EXPECT_EQ(first(cluster_of(5)).what,
-            "All is well: n1 leads, 5 of 5 nodes answer. Two may be taken down.");
-  EXPECT_EQ(first(cluster_of(1)).what, "All is well: n1 serves alone, and may not be taken down.");
+            "All is well: n1 is the leader; 5 of 5 nodes are reachable. Two nodes can be stopped "
+            "safely.");
+  EXPECT_EQ(first(cluster_of(1)).what,
+            "All is well: n1 is the leader and the only node. Stopping it will cause an outage.");
 }
 
 TEST(Findings, ANamedNodeReplacesItself) {
   ClusterStatus cluster = cluster_of(3);
   silence(cluster, {3});
   cluster.members[2].name = "kv-2";
-  EXPECT_THAT(first(cluster).advice, HasSubstr("Its name is kv-2. If its disk is lost, start it"));
+  EXPECT_THAT(first(cluster).advice,
+              HasSubstr("Its node name is kv-2. If its disk is lost, start the node"));
 }
 
 TEST(Findings, ASilentNodeIsNamedAndWhatMayStillFail) {
@@ -54,13 +65,13 @@ TEST(Findings, ASilentNodeIsNamedAndWhatMayStillFail) {
   silence(cluster, {3});
   EXPECT_EQ(first(cluster).severity, Severity::kWarning);
   EXPECT_EQ(first(cluster).what,
-            "n3 has not answered for 12 s. n1 leads, 2 of 3 nodes answer. No other node may be "
-            "taken down.");
+            "n3 has not responded for 12 s. n1 is the leader; 2 of 3 nodes are reachable. Do not "
+            "stop another node.");
   cluster = cluster_of(5);
   silence(cluster, {2}, 300);
   EXPECT_EQ(first(cluster).what,
-            "n2 has not answered for 5 min. n1 leads, 4 of 5 nodes answer. One more may be taken "
-            "down.");
+            "n2 has not responded for 5 min. n1 is the leader; 4 of 5 nodes are reachable. One "
+            "more node can be stopped safely.");
 }
 
 TEST(Findings, WithoutAMajorityItSaysWhomToStart) {
@@ -69,8 +80,7 @@ TEST(Findings, WithoutAMajorityItSaysWhomToStart) {
   silence(cluster, {2, 3});
   EXPECT_EQ(first(cluster).severity, Severity::kError);
   EXPECT_EQ(first(cluster).what,
-            "No quorum: n2 and n3 have not answered for 12 s. Nothing can be read or written "
-            "through n1.");
+            "No quorum: n2 and n3 have not responded for 12 s. n1 cannot serve reads or writes.");
   EXPECT_THAT(first(cluster).advice, StartsWith("Start one of n2 and n3"));
   EXPECT_THAT(first(cluster).advice, HasSubstr("--force_new_cluster"));
   // A leader that has not noticed this yet can't write either.
@@ -100,7 +110,7 @@ TEST(Findings, ANodeThatAloneHearsNoLeaderDoesNotSpeakForTheOthers) {
   cluster.members[2].report->leader = 2;
   EXPECT_EQ(first(cluster).severity, Severity::kWarning);
   EXPECT_EQ(first(cluster).what,
-            "n1 has not heard the leader, n2, for 7 s. Nothing can be read or written through n1.");
+            "n1 has had no contact with the leader, n2, for 7 s. n1 cannot serve reads or writes.");
   cluster.members[2].report->leader = 0;
   EXPECT_THAT(first(cluster).what, HasSubstr("No leader for 7 s"));
 }
@@ -110,8 +120,8 @@ TEST(Findings, ANodeThatOnlyTheLeaderMissesIsMissing) {
   cluster.leader = 2;
   silence(cluster, {3}, 0);
   EXPECT_EQ(first(cluster).what,
-            "n3 does not answer the leader. n2 leads, 2 of 3 nodes answer. No other node may be "
-            "taken down.");
+            "n3 is not responding to the leader. n2 is the leader; 2 of 3 nodes are reachable. Do "
+            "not stop another node.");
   EXPECT_EQ(first(cluster).advice, "Fix the network between n3 and n2.");
 }
 
@@ -123,10 +133,10 @@ TEST(Findings, AllIsNotWellWhileWritesWait) {
   EXPECT_EQ(first(cluster).severity, Severity::kGood);
   leader.write_wait_us = 22'000'000;
   EXPECT_EQ(first(cluster).severity, Severity::kError);
-  EXPECT_EQ(first(cluster).what, "Writes are stalled: the oldest has waited for 22 s.");
-  EXPECT_THAT(first(cluster).advice, HasSubstr("a long command"));
+  EXPECT_EQ(first(cluster).what, "Writes are stalled: the oldest write has been waiting for 22 s.");
+  EXPECT_THAT(first(cluster).advice, HasSubstr("a slow command"));
   cluster.members[1].behind = cluster.members[2].behind = 1;
-  EXPECT_THAT(first(cluster).advice, HasSubstr("n2 and n3 have not stored it"));
+  EXPECT_THAT(first(cluster).advice, HasSubstr("n2 and n3 have not persisted the write"));
   leader.pauses_writes = true;
   EXPECT_THAT(first(cluster).what, HasSubstr("n1 has paused all writes"));
   leader.long_script = true;
@@ -141,44 +151,45 @@ TEST(Findings, AllIsNotWellIfVotersDoNotHearEachOther) {
   cluster.members[1].report->unreachable_peers = {3};
   cluster.members[2].report->unreachable_peers = {2};
   EXPECT_EQ(first(cluster).severity, Severity::kWarning);
-  EXPECT_THAT(first(cluster).what, HasSubstr("n2 can't reach n3; n3 can't reach n2."));
+  EXPECT_THAT(first(cluster).what, HasSubstr("n2 cannot reach n3; n3 cannot reach n2."));
   cluster.members[2].role = MemberRole::kLearner;
   EXPECT_EQ(first(cluster).severity, Severity::kGood) << "no election needs a learner";
   cluster.members[2].role = MemberRole::kVoter;
   silence(cluster, {3});
-  EXPECT_THAT(findings(cluster), ElementsAre(Field(&Finding::what, HasSubstr("has not answered"))));
+  EXPECT_THAT(findings(cluster),
+              ElementsAre(Field(&Finding::what, HasSubstr("has not responded"))));
 }
 
 TEST(Findings, ANodeWithAFullDiskDoesNotMakeUpForAnother) {
   ClusterStatus cluster = cluster_of(5);
   cluster.members[2].report->disk_full = true;
-  EXPECT_THAT(first(cluster).what, HasSubstr("One may be taken down."));
+  EXPECT_THAT(first(cluster).what, HasSubstr("One node can be stopped safely."));
   silence(cluster, {2});
-  EXPECT_THAT(first(cluster).what, HasSubstr("No other node may be taken down."));
+  EXPECT_THAT(first(cluster).what, HasSubstr("Do not stop another node."));
 }
 
 TEST(Findings, AWarningAlsoSaysWhoLeadsAndWhetherANodeMayBeTakenDown) {
   ClusterStatus cluster = cluster_of(3);
   cluster.members[1].report->open_to_network = true;
-  EXPECT_THAT(first(cluster).what,
-              HasSubstr("mode is off. n1 leads, 3 of 3 nodes answer. One may be taken down."));
+  EXPECT_THAT(first(cluster).what, HasSubstr("mode is off. n1 is the leader; 3 of 3 nodes are "
+                                             "reachable. One node can be stopped safely."));
   cluster.members[1].report->unreachable_peers = {3};
-  EXPECT_THAT(first(cluster).what, HasSubstr("None may be taken down."));
+  EXPECT_THAT(first(cluster).what, HasSubstr("Do not stop any node."));
   cluster = cluster_of(4);
   cluster.members[3].report->loading = true;
-  EXPECT_THAT(first(cluster).what, HasSubstr("None may be taken down."));
+  EXPECT_THAT(first(cluster).what, HasSubstr("Do not stop any node."));
   cluster.members[3].role = MemberRole::kLearner;
-  EXPECT_THAT(first(cluster).what, HasSubstr("One may be taken down."));
+  EXPECT_THAT(first(cluster).what, HasSubstr("One node can be stopped safely."));
 }
 
 TEST(Findings, LearnersDoNotCount) {
   ClusterStatus cluster = cluster_of(4);
   cluster.members[3].role = MemberRole::kLearner;
-  EXPECT_THAT(first(cluster).what, HasSubstr("One may be taken down."));
+  EXPECT_THAT(first(cluster).what, HasSubstr("One node can be stopped safely."));
   silence(cluster, {4});
   EXPECT_EQ(first(cluster).what,
-            "n4, a learner, has not answered for 12 s. n1 leads, 3 of 3 voters answer, and 0 of "
-            "1 learner. One may be taken down.");
+            "n4, a learner, has not responded for 12 s. n1 is the leader; 3 of 3 voters are "
+            "reachable, but the learner is not. One node can be stopped safely.");
 }
 
 TEST(Findings, TheSummaryNamesTheLearnerThatLacksTheLeast) {
@@ -187,8 +198,8 @@ TEST(Findings, TheSummaryNamesTheLearnerThatLacksTheLeast) {
   cluster.members[3].behind = 30;
   cluster.members[4].behind = 12;
   EXPECT_EQ(first(cluster).what,
-            "All is well: n1 leads, 3 of 3 voters answer, and 2 of 2 learners; n5 is 12 log "
-            "entries behind. One may be taken down.");
+            "All is well: n1 is the leader; 3 of 3 voters and 2 of 2 learners are reachable. n5 is "
+            "12 log entries behind. One node can be stopped safely.");
 }
 
 TEST(Findings, AReplacementWaitsForTheLearnerAndNotForTheOldVoter) {
@@ -199,27 +210,27 @@ TEST(Findings, AReplacementWaitsForTheLearnerAndNotForTheOldVoter) {
   const auto all = findings(cluster);
   ASSERT_THAT(all, SizeIs(2));
   EXPECT_THAT(all[0].what,
-              StartsWith("n4, a learner, has not answered for 12 s. n1 leads, 2 of 3"));
-  EXPECT_EQ(all[1].advice, "Start n3 again, unless n4 is replacing it.");
+              StartsWith("n4, a learner, has not responded for 12 s. n1 is the leader; 2 of 3"));
+  EXPECT_EQ(all[1].advice, "Restart n3, unless n4 is replacing it.");
 }
 
 TEST(Findings, OnlyANodeThatIsKnownToBeDownIsSimplyStarted) {
   ClusterStatus cluster = cluster_of(3);
   silence(cluster, {3});
   cluster.members[2].last_error = {PeerError::Code::kNotListening, 0, "connection refused"};
-  EXPECT_THAT(first(cluster).advice, StartsWith("Start n3 again."));
+  EXPECT_THAT(first(cluster).advice, StartsWith("Restart n3."));
   cluster.members[2].last_error = peer_failure("no connection in time");
-  EXPECT_THAT(first(cluster).advice, StartsWith("If n3 runs, fix the network"));
+  EXPECT_THAT(first(cluster).advice, StartsWith("If n3 is running, check that its peer port"));
 }
 
 TEST(Findings, ADiskThatHangsIsTheCauseWhateverFollowsFromIt) {
   ClusterStatus cluster = cluster_of(3);
   cluster.members[2].report->disk_wait_us = 6'000'000;
   const auto only_the_disk = ElementsAre(
-      Field(&Finding::what, HasSubstr("The disk of n3 hangs: it has finished no write for 6 s.")));
+      Field(&Finding::what, HasSubstr("The disk on n3 is hung: no write has completed for 6 s.")));
   cluster.members[2].behind_s = 42;
   EXPECT_THAT(findings(cluster), only_the_disk);
-  EXPECT_THAT(first(cluster).what, HasSubstr("None may be taken down."));
+  EXPECT_THAT(first(cluster).what, HasSubstr("Do not stop any node."));
   cluster.leader = 0;
   EXPECT_THAT(findings(cluster), only_the_disk) << "it has stepped down";
   cluster.leader = 1;
@@ -248,7 +259,7 @@ TEST(Findings, FullDisksExplainWhyThereIsNoLeaderIfNoQuorumHasSpace) {
   cluster.members[2].report->disk_full = true;
   EXPECT_EQ(first(cluster).severity, Severity::kError);
   EXPECT_THAT(first(cluster).what,
-              StartsWith("The disk of n2 is full or nearly so. There is no leader"));
+              StartsWith("The disk on n2 is full or nearly full. There is no leader"));
 }
 
 TEST(Findings, DeletedFilesExplainWhyThereIsNoLeader) {
@@ -257,7 +268,7 @@ TEST(Findings, DeletedFilesExplainWhyThereIsNoLeader) {
   cluster.leaderless_us = 7'000'000;
   cluster.members[0].report = {.disk_full = true, .files_lost = true};
   EXPECT_THAT(findings(cluster), ElementsAre(Field(&Finding::rule, Rule::kLostData)));
-  EXPECT_THAT(first(cluster).advice, StartsWith("Do not restart it"));
+  EXPECT_THAT(first(cluster).advice, StartsWith("Do not restart the node"));
 }
 
 TEST(Findings, TheFullDiskOfTheLeaderExplainsWhyABackupSeemsLate) {
@@ -273,7 +284,7 @@ TEST(Findings, AFullDiskExplainsWhyANodeIsBehind) {
   cluster.members[2].report->disk_full = true;
   cluster.members[2].behind_s = 42;
   EXPECT_THAT(findings(cluster), ElementsAre(Field(&Finding::rule, Rule::kDiskFull)));
-  EXPECT_THAT(first(cluster).what, HasSubstr("None may be taken down."));
+  EXPECT_THAT(first(cluster).what, HasSubstr("Do not stop any node."));
 }
 
 TEST(Findings, ASilentNodeIsNamedIfTheOthersCannotElectALeader) {
@@ -291,14 +302,15 @@ TEST(Findings, AFailedHandshakeHasItsOwnAdvice) {
   silence(cluster, {3});
   cluster.members[2].last_error =
       peer_refusal("we refuse it: its data directory was replaced", "replace the node");
-  EXPECT_THAT(first(cluster).what, StartsWith("n3 runs, but the handshake with it fails (we refuse "
-                                              "it: its data directory was replaced). n1 leads"));
+  EXPECT_THAT(first(cluster).what,
+              StartsWith("n3 is running, but the peer handshake fails (we refuse it: its data "
+                         "directory was replaced). n1 is the leader"));
   EXPECT_EQ(first(cluster).advice, "Replace the node.");
   cluster.members[2].last_error = peer_refusal("two nodes claim the id 1");
-  EXPECT_THAT(first(cluster).advice, StartsWith("Fix the cause"));
+  EXPECT_THAT(first(cluster).advice, StartsWith("The nodes will reconnect"));
   cluster.members[2].last_error = peer_refusal("another secret", "give both the same");
   silence(cluster, {2});
-  EXPECT_THAT(first(cluster).what, StartsWith("No quorum: n3 runs, but"));
+  EXPECT_THAT(first(cluster).what, StartsWith("No quorum: n3 is running, but"));
   EXPECT_EQ(first(cluster).advice, "Give both the same.");
 }
 
@@ -307,13 +319,14 @@ TEST(Findings, WithoutAMajorityALostDirectoryCannotBeReplaced) {
   cluster.leader = 0;
   silence(cluster, {2, 3});
   cluster.members[1].last_error = {PeerError::Code::kLostData, 2};
-  EXPECT_THAT(first(cluster).what, StartsWith("No quorum: n2 has lost its data directory, and n3 "
-                                              "has not answered for 12 s."));
-  EXPECT_THAT(first(cluster).advice, StartsWith("Start n3. If the original directory of n2"));
+  EXPECT_THAT(
+      first(cluster).what,
+      StartsWith("No quorum: n2 has lost its data directory, and n3 has not responded for 12 s."));
+  EXPECT_THAT(first(cluster).advice, StartsWith("Start n3. If the original data directory of n2"));
   cluster.members[2].last_error = {PeerError::Code::kLostData, 3};
   EXPECT_THAT(first(cluster).what,
               StartsWith("No quorum: n2 and n3 have lost their data directories."));
-  EXPECT_THAT(first(cluster).advice, HasSubstr("--force_new_cluster on n1"));
+  EXPECT_THAT(first(cluster).advice, HasSubstr("--force_new_cluster' on n1"));
   cluster.members[2].last_error = peer_refusal("another secret", "give both the same");
   EXPECT_EQ(first(cluster).advice, "Give both the same.") << "that brings the majority back";
 }
@@ -324,7 +337,8 @@ TEST(Findings, ANewNodeAtTheAddressOfAMemberIsToReplaceIt) {
   cluster.members[2].address = "c:7001";
   cluster.members[2].peer_address = "c:17001";
   cluster.members[2].last_error = {PeerError::Code::kOtherNode, 4};
-  EXPECT_THAT(first(cluster).what, StartsWith("n4 waits at the address of n3. n1 leads"));
+  EXPECT_THAT(first(cluster).what,
+              StartsWith("n4 is waiting to join at n3's address. n1 is the leader"));
   EXPECT_THAT(first(cluster).advice,
               HasSubstr("members replace --id 3 --new_id 4 --client c:7001 --peer c:17001"));
   silence(cluster, {2});
@@ -338,7 +352,7 @@ TEST(Findings, ASilenceOfLessThanASecondHasNoDuration) {
   ClusterStatus cluster = cluster_of(3);
   silence(cluster, {3}, 0);
   cluster.members[2].last_error = {PeerError::Code::kNotListening, 0, "connection refused"};
-  EXPECT_THAT(first(cluster).what, StartsWith("n3 has not answered (connection refused)."));
+  EXPECT_THAT(first(cluster).what, StartsWith("n3 has not responded (connection refused)."));
 }
 
 TEST(Findings, OnlyWithALeaderTheMembersAreBeingChanged) {
@@ -365,8 +379,9 @@ TEST(Findings, ANodeThatLoadsIsNotElecting) {
     cluster.leaderless_us = seconds * 1'000'000;
     EXPECT_THAT(findings(cluster), SizeIs(1));
     EXPECT_EQ(first(cluster).what,
-              "n1 is loading its data. There is no leader, so nothing can be read or written.");
-    EXPECT_THAT(first(cluster).advice, StartsWith("Wait: INFO persistence"));
+              "n1 is loading its data. There is no leader, so reads and writes are unavailable.");
+    EXPECT_THAT(first(cluster).advice,
+                StartsWith("Wait for loading to finish. To see the progress"));
   }
   cluster = cluster_of(3);
   cluster.leader = 0;
@@ -378,7 +393,7 @@ TEST(Findings, ANonMemberGetsOnlyThatFinding) {
   ClusterStatus cluster = cluster_of(0);
   cluster.own_state = MembershipState::kWaiting;
   EXPECT_THAT(findings(cluster),
-              ElementsAre(Field(&Finding::what, HasSubstr("waits to be added"))));
+              ElementsAre(Field(&Finding::what, HasSubstr("is waiting to be added"))));
   cluster.own_state = MembershipState::kRemoved;
   EXPECT_THAT(findings(cluster), ElementsAre(Field(&Finding::severity, Severity::kError)));
 }
@@ -390,8 +405,8 @@ TEST(Findings, TheGravestComesFirst) {
   cluster.members[0].report->disk_full = true;
   const auto all = findings(cluster);
   ASSERT_THAT(all, SizeIs(3));
-  EXPECT_THAT(all[0].what, HasSubstr("The disk of n1 is full or nearly so: writes are refused."));
-  EXPECT_THAT(all[1].what, HasSubstr("n2 has not answered"));
+  EXPECT_THAT(all[0].what, HasSubstr("The disk on n1 is full or nearly full: writes are refused."));
+  EXPECT_THAT(all[1].what, HasSubstr("n2 has not responded"));
   EXPECT_THAT(all[2].what, HasSubstr("n3 is loading"));
 }
 
@@ -402,8 +417,8 @@ TEST(Findings, NotesLeaveTheClusterHealthy) {
   const auto all = findings(cluster);
   ASSERT_THAT(all, SizeIs(3));
   EXPECT_EQ(all[0].severity, Severity::kGood);
-  EXPECT_THAT(all[1].what, HasSubstr("4 voters survive"));
-  EXPECT_EQ(all[2].what, "n1 runs release 0.1.0, n2 runs 0.2.0.");
+  EXPECT_THAT(all[1].what, HasSubstr("4 voters tolerates no more"));
+  EXPECT_EQ(all[2].what, "n1 is running release 0.1.0, but n2 is running 0.2.0.");
 }
 
 // The findings about a cluster of three, without those that say that all is well.
@@ -416,7 +431,7 @@ struct FindingsOfThree : testing::Test {
     std::erase_if(all, [](const Finding& one) { return one.severity == Severity::kGood; });
     EXPECT_THAT(all, SizeIs(1));
     if (all.empty()) return {};
-    all[0].what = all[0].what.substr(0, all[0].what.find(" n1 leads, "));
+    all[0].what = all[0].what.substr(0, all[0].what.find(" n1 is the leader; "));
     return all[0];
   }
 
@@ -440,11 +455,11 @@ TEST_F(FindingsOfThree, TheClockThatDiffersFromMostIsNamed) {
   cluster.members[0].clock_us = 0;
   cluster.members[1].clock_us = 100'000;
   cluster.members[2].clock_us = 2'300'000;
-  EXPECT_EQ(only().what, "The clock of n3 is 2.2 s ahead of that of n2.");
+  EXPECT_EQ(only().what, "n3's clock is 2.2 s ahead of n2's clock.");
   // What n1 sees if its own clock is wrong.
   cluster.members[1].clock_us = 9'000'000;
   cluster.members[2].clock_us = 9'010'000;
-  EXPECT_EQ(only().what, "The clock of n1 is 9.0 s behind that of n2.");
+  EXPECT_EQ(only().what, "n1's clock is 9.0 s behind n2's clock.");
   // An older release does not send the time of its clock.
   told(1).wall_us = 0;
   EXPECT_THAT(findings(cluster), SizeIs(1));
@@ -456,9 +471,9 @@ TEST_F(FindingsOfThree, TheClustersTimeIsWrongIfAQuorumOfClocksSaysSo) {
   EXPECT_THAT(only().what,
               testing::StartsWith("The cluster's time is 60 s ahead of the voters' clocks"));
   EXPECT_THAT(only().advice, HasSubstr("RAFT.RESETCLOCK CONFIRM"));
-  EXPECT_THAT(only().advice, HasSubstr("If they are wrong, set them"));
+  EXPECT_THAT(only().advice, HasSubstr("Otherwise, correct the clocks"));
   cluster.members[1].clock_us = cluster.members[2].clock_us = 60'000'000;
-  EXPECT_EQ(only().what, "The clock of n1 is 60.0 s behind that of n2.");
+  EXPECT_EQ(only().what, "n1's clock is 60.0 s behind n2's clock.");
 }
 
 TEST_F(FindingsOfThree, SettingsThatDifferAreReportedWithTheirValues) {
@@ -466,7 +481,7 @@ TEST_F(FindingsOfThree, SettingsThatDifferAreReportedWithTheirValues) {
   EXPECT_THAT(findings(cluster), SizeIs(1));
   told(2).settings["maxclients"] = "500";
   EXPECT_EQ(only().what,
-            "The setting maxclients is not the same on all nodes: 10000 on n1 and n3, 500 on n2.");
+            "The setting maxclients differs between nodes: 10000 on n1 and n3, 500 on n2.");
   EXPECT_EQ(only().severity, Severity::kNote);
   EXPECT_THAT(only().advice, HasSubstr("each node uses its own"));
   told(2).settings = {{"maxclients", "10000"}, {"max_entry_bytes", "1"}};
@@ -487,10 +502,10 @@ TEST_F(FindingsOfThree, MemoryIsJudgedByTheMemberThatHasLeast) {
   told(1).memory_max_bytes = 4000;
   EXPECT_THAT(findings(cluster), SizeIs(1));
   told(3).memory_max_bytes = 1000;
-  EXPECT_EQ(only().what, "The data take 950B of the 1000B that n3 allows.");
+  EXPECT_EQ(only().what, "The dataset uses 950B of the 1000B allowed by maxmemory on n3.");
   EXPECT_EQ(only().severity, Severity::kWarning);
   told(1).memory_bytes = 1000;
-  EXPECT_THAT(only().what, HasSubstr("writes that need memory are refused"));
+  EXPECT_THAT(only().what, HasSubstr("writes that need more memory are refused"));
   EXPECT_EQ(only().severity, Severity::kError);
   told(3).settings["maxmemory-policy"] = "allkeys-lru";
   EXPECT_THAT(findings(cluster), SizeIs(1)) << "a cache is meant to be full";
@@ -500,7 +515,8 @@ TEST_F(FindingsOfThree, ARefusedWriteIsAnErrorOnlyIfSmallWritesAreRefusedToo) {
   told(1).memory_bytes = 500;
   told(1).memory_max_bytes = 1000;
   told(1).lacks_memory = true;
-  EXPECT_THAT(only().what, HasSubstr("500B of the 1000B that n1 allows. A command was just"));
+  EXPECT_THAT(only().what,
+              HasSubstr("500B of the 1000B allowed by maxmemory on n1. A command was just"));
   EXPECT_EQ(only().severity, Severity::kWarning);
   told(1).memory_bytes = 990;
   EXPECT_EQ(only().severity, Severity::kError);
@@ -516,9 +532,11 @@ TEST_F(FindingsOfThree, VotersThatShareAMachineFailTogether) {
   told(3).machine = "c";
   EXPECT_THAT(findings(cluster), SizeIs(1));
   told(3).machine = "b";
-  EXPECT_EQ(only().what, "n2 and n3 run on one machine: if it fails, nothing can be written.");
+  EXPECT_EQ(
+      only().what,
+      "n2 and n3 run on the same machine. If that machine fails, writes will be unavailable.");
   told(1).machine = "b";
-  EXPECT_THAT(only().what, HasSubstr("All voters run on one machine"));
+  EXPECT_THAT(only().what, HasSubstr("All voters run on the same machine"));
   // In a cluster of five, two voters may fail.
   cluster = cluster_of(5);
   told(1).machine = told(2).machine = "a";
@@ -529,7 +547,7 @@ TEST_F(FindingsOfThree, VotersThatShareAMachineFailTogether) {
 
 TEST_F(FindingsOfThree, NodesThatAreOpenToTheirNetworkAreReportedInOneSentence) {
   for (uint64_t id = 1; id <= 3; ++id) told(id).open_to_network = true;
-  EXPECT_THAT(only().what, HasSubstr("n1, n2 and n3 let everybody in their network read"));
+  EXPECT_THAT(only().what, HasSubstr("n1, n2 and n3 allow anyone on their network to read"));
   EXPECT_EQ(only().severity, Severity::kWarning);
 }
 
@@ -538,8 +556,9 @@ TEST_F(FindingsOfThree, NodesWithTheSameLimitOnOpenFilesShareANote) {
     told(id).clients_max_by_fd_limit = 768;
     told(id).settings["maxclients"] = "10000";
   }
-  EXPECT_EQ(only().what,
-            "The open-file limit of n1, n2 and n3 allows only 768 of 10000 clients (maxclients).");
+  EXPECT_EQ(
+      only().what,
+      "The open-file limit on n1, n2 and n3 allows only 768 clients, but maxclients is 10000.");
 }
 
 TEST_F(FindingsOfThree, EachTroubleOfANodeHasARule) {
@@ -589,7 +608,7 @@ TEST(Findings, WhyANodeIsSilentIsReportedIfItIsKnown) {
   silence(cluster, {3});
   cluster.members[2].last_error = {PeerError::Code::kNotListening, 0, "connection refused"};
   EXPECT_THAT(first(cluster).what,
-              HasSubstr("n3 has not answered for 12 s (connection refused). n1 leads"));
+              HasSubstr("n3 has not responded for 12 s (connection refused). n1 is the leader"));
   EXPECT_EQ(first(cluster).node, 3);
 }
 

@@ -39,9 +39,9 @@ TEST(MembershipText, ListsVotersAndLearners) {
 
 TEST(MembershipText, NamesAdditionsPromotionsAndRemovals) {
   EXPECT_EQ(change_from_three_voters(membership_with({1, 2, 3}, {4})),
-            "n4 was added as a learner, at 10.0.0.4:7001.");
+            "n4 was added as a learner at 10.0.0.4:7001.");
   EXPECT_EQ(change_from_three_voters(membership_with({1, 2, 3, 4})),
-            "n4 was added as a voter, at 10.0.0.4:7001.");
+            "n4 was added as a voter at 10.0.0.4:7001.");
   EXPECT_EQ(change_from_three_voters(membership_with({1, 3})), "n2 was removed.");
   EXPECT_EQ(describe_membership_change(membership_with({1}, {2}), membership_with({1, 2})),
             "n2 became a voter.");
@@ -50,11 +50,11 @@ TEST(MembershipText, NamesAdditionsPromotionsAndRemovals) {
 TEST(MembershipText, AReplacementSwapsExactlyOneVoter) {
   EXPECT_EQ(change_from_three_voters(membership_with({1, 2, 4})), "n4 replaced n3.");
   EXPECT_EQ(change_from_three_voters(membership_with({1, 2}, {4})),
-            "n3 was removed. n4 was added as a learner, at 10.0.0.4:7001.");
+            "n3 was removed. n4 was added as a learner at 10.0.0.4:7001.");
   EXPECT_EQ(change_from_three_voters(membership_with({1, 4})),
-            "n2 was removed. n3 was removed. n4 was added as a voter, at 10.0.0.4:7001.");
+            "n2 was removed. n3 was removed. n4 was added as a voter at 10.0.0.4:7001.");
   EXPECT_EQ(describe_membership_change(membership_with({1}, {2}), membership_with({1, 3})),
-            "n2 was removed. n3 was added as a voter, at 10.0.0.3:7001.");
+            "n2 was removed. n3 was added as a voter at 10.0.0.3:7001.");
 }
 
 TEST(MembershipText, NamesANewAddress) {
@@ -100,7 +100,7 @@ TEST_F(MembershipEvents, AReplacementAtAnotherAddressTakesThreeEvents) {
   now_us += kHourUs;
   change_to({1, 2, 3, 4});
   change_to({1, 2, 4});
-  EXPECT_THAT(events, ElementsAre("n4 was added as a learner, at 10.0.0.4:7001.",
+  EXPECT_THAT(events, ElementsAre("n4 was added as a learner at 10.0.0.4:7001.",
                                   "n4 became a voter.", "n4 replaced n3."));
 }
 
@@ -112,9 +112,9 @@ TEST_F(MembershipEvents, AReplacementMayBeginWithTheRemovalAndFollowAnother) {
   change_to({1, 2, 4});
   change_to({1, 4}, {5});
   change_to({1, 4, 5});
-  EXPECT_THAT(events, ElementsAre("n3 was removed.", "n4 was added as a learner, at 10.0.0.4:7001.",
+  EXPECT_THAT(events, ElementsAre("n3 was removed.", "n4 was added as a learner at 10.0.0.4:7001.",
                                   "n4 replaced n3.",
-                                  "n2 was removed. n5 was added as a learner, at 10.0.0.5:7001.",
+                                  "n2 was removed. n5 was added as a learner at 10.0.0.5:7001.",
                                   "n5 replaced n2."));
 }
 

@@ -319,22 +319,23 @@ TEST_F(EventWatchTest, ReportsWhoLeadsAndWhyNot) {
   lead(0, 6);
   lead(1, 6);
   EXPECT_THAT(told,
-              ElementsAre("n2 leads in term 5.", "n2, the leader, is silent: an election follows.",
-                          "n1, this node, leads in term 6, after 2.0 s without a leader."));
+              ElementsAre("n2 is the leader in term 5.",
+                          "The leader, n2, is not responding; an election will follow.",
+                          "n1 (this node) is the leader in term 6, after 2.0 s without a leader."));
   told.clear();
   host.status_field.last = host.status_field.durable = 7;
   lead(0, 6);
-  EXPECT_THAT(told, ElementsAre(HasSubstr("no quorum answered")));
+  EXPECT_THAT(told, ElementsAre(HasSubstr("a quorum did not respond")));
   lead(1, 7);
   told.clear();
   host.status_field.last = 8;
   lead(0, 7);
-  EXPECT_THAT(told, ElementsAre(HasSubstr("its disk did not finish a sync")));
+  EXPECT_THAT(told, ElementsAre(HasSubstr("its disk did not complete an fsync")));
   lead(1, 8);
   told.clear();
   lead(3, 9);
-  EXPECT_THAT(told, ElementsAre(HasSubstr("another node stands for election in term 9"),
-                                "n3 leads in term 9."));
+  EXPECT_THAT(told, ElementsAre(HasSubstr("another node started an election in term 9"),
+                                "n3 is the leader in term 9."));
 }
 
 TEST_F(EventWatchTest, ARemovedNodeDoesNotMissItsLeader) {
@@ -356,13 +357,13 @@ TEST_F(EventWatchTest, ReportsThatAnElectionIsALeadershipTransfer) {
   };
   lead(1, 5);
   watch.on_message({.from = 2, .to = 1, .term = 6, .body = raft::VoteRequest{.transfer = true}});
-  EXPECT_THAT(told_in(6, 2), HasSubstr("n1, this node, hands over its leadership"));
+  EXPECT_THAT(told_in(6, 2), HasSubstr("n1 (this node) is transferring leadership"));
   watch.on_message({.from = 2, .to = 1, .term = 6, .body = raft::TimeoutNow{}});
-  EXPECT_THAT(told_in(7, 3), HasSubstr("n2 hands over its leadership"));
+  EXPECT_THAT(told_in(7, 3), HasSubstr("n2 is transferring leadership"));
   // This node declines, and later the leader fails.
   watch.on_message({.from = 3, .to = 1, .term = 7, .body = raft::TimeoutNow{}});
   watch.on_message({.from = 2, .to = 1, .term = 8, .body = raft::VoteRequest{}});
-  EXPECT_THAT(told_in(8, 2), HasSubstr("A node stands for election in term 8"));
+  EXPECT_THAT(told_in(8, 2), HasSubstr("A node started an election in term 8"));
 }
 
 TEST_F(EventWatchTest, RateLimitsSlownessEvents) {
@@ -376,7 +377,7 @@ TEST_F(EventWatchTest, RateLimitsSlownessEvents) {
   EXPECT_THAT(told, IsEmpty()) << "its duration is not known yet";
   watch.record_slowest_sync(190'000);
   watch.tick(host, now_us += kSecond);
-  EXPECT_THAT(told, ElementsAre("The slowest sync of the log took 190 ms; 1 took over 100 ms."));
+  EXPECT_THAT(told, ElementsAre("The slowest log fsync took 190 ms (1 fsync took over 100 ms)."));
   told.clear();
   host.disk_field.sync_histogram[11] = 4;
   watch.record_slowest_sync(150'000);
@@ -384,12 +385,12 @@ TEST_F(EventWatchTest, RateLimitsSlownessEvents) {
   EXPECT_THAT(told, IsEmpty());
   watch.record_slowest_sync(300);
   watch.tick(host, now_us += 10 * kSecond);
-  EXPECT_THAT(told, ElementsAre("The slowest sync of the log took 150 ms; 3 took over 100 ms."));
+  EXPECT_THAT(told, ElementsAre("The slowest log fsync took 150 ms (3 fsyncs took over 100 ms)."));
   told.clear();
   watch.on_turn(99'999, now_us);
   watch.on_turn(250'000, now_us);
   watch.on_turn(250'000, now_us + kSecond);
-  EXPECT_THAT(told, ElementsAre(HasSubstr("For 250 ms")));
+  EXPECT_THAT(told, ElementsAre(HasSubstr("blocked for 250 ms")));
 }
 
 TEST_F(EventWatchTest, ReportsOnceWhoseDataDiffered) {
@@ -404,7 +405,7 @@ TEST_F(EventWatchTest, ReportsOnceWhoseDataDiffered) {
   cluster.members[0].report->differed_s = 1'700'000'000;
   cluster.members[2].report->differed_s = 1'700'000'000;
   watch.on_members(cluster);
-  EXPECT_THAT(told, ElementsAre(HasSubstr("The data of n3 differed from the others'")));
+  EXPECT_THAT(told, ElementsAre(HasSubstr("n3's data diverged from the other nodes")));
   watch.on_members(cluster);
   EXPECT_THAT(told, SizeIs(1));
   cluster.members[2].report->differed_s += 60;
@@ -416,14 +417,14 @@ TEST_F(EventWatchTest, ReportsWhoHasDeletedAllKeys) {
   watch.on_flush("FLUSHALL", "10.0.0.7:51234", 17, now_us);
   EXPECT_THAT(
       told,
-      ElementsAre("All keys were deleted: FLUSHALL by the client 10.0.0.7:51234 at log index 17."));
+      ElementsAre("All keys were deleted by FLUSHALL from client 10.0.0.7:51234 at log index 17."));
   told.clear();
   for (uint64_t i = 20; i < 23; ++i) watch.on_flush("FLUSHDB", "10.0.0.8:1", i, now_us += kSecond);
   watch.tick(host, now_us);
   EXPECT_THAT(told, IsEmpty());
   watch.tick(host, now_us += 10 * kSecond);
-  EXPECT_THAT(told, ElementsAre("All keys of one database were deleted: FLUSHDB by the client "
-                                "10.0.0.8:1 at log index 20, the first of 3."));
+  EXPECT_THAT(told, ElementsAre("All keys in one database were deleted by FLUSHDB from client "
+                                "10.0.0.8:1 at log index 20 (the first of 3 flushes)."));
 }
 
 TEST(EventLog, TruncatesALongText) {

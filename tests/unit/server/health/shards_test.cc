@@ -71,7 +71,7 @@ TEST_F(ShardHealth, AShardThatServesNoKeysIsNotWell) {
                                     std::pair(ShardPhase::kJoining, Rule::kShardJoining)}) {
     host.own.phase = phase;
     EXPECT_EQ(first().rule, rule);
-    EXPECT_THAT(new_events(), ElementsAre(HasSubstr("serves no keys")));
+    EXPECT_THAT(new_events(), ElementsAre(HasSubstr("not serving any keys")));
   }
   behind = 1000;
   EXPECT_NE(first().rule, Rule::kShardJoining) << "the shard may have joined long ago";
@@ -89,16 +89,16 @@ TEST_F(ShardHealth, ASilentShardIsAnErrorIfItHasSlots) {
   third.silent_us = 2'000'000;
   EXPECT_THAT(new_events(), IsEmpty()) << "a failover";
   third.silent_us = 12'000'000;
-  EXPECT_THAT(new_events(), ElementsAre("Shard 3 does not answer."));
+  EXPECT_THAT(new_events(), ElementsAre("Shard 3 is not responding."));
   EXPECT_EQ(first().severity, Severity::kWarning);
   record.topology.slots.assign(SlotSet({0, 9}), {.shard = 3});
   EXPECT_EQ(first().severity, Severity::kError);
   EXPECT_EQ(first().what,
-            "Shard 3 has not answered shard 2 for 12 s. Its 10 slots may be unavailable.");
+            "Shard 3 has not responded to shard 2 for 12 s. Its 10 slots may be unavailable.");
   third = {.shard = 3};
   EXPECT_THAT(new_events(), IsEmpty()) << "a new leader has not heard it either";
   third.shared_version = 7;
-  EXPECT_THAT(new_events(), ElementsAre("Shard 3 answers again."));
+  EXPECT_THAT(new_events(), ElementsAre("Shard 3 is responding again."));
 }
 
 TEST_F(ShardHealth, AFollowerKnowsWhatItsLeaderHears) {
@@ -115,7 +115,7 @@ TEST_F(ShardHealth, AFollowerKnowsWhatItsLeaderHears) {
   monitor.on_side_message(2, encode_node_report(report));
   pass(1);
   EXPECT_EQ(monitor.cluster().shard_links, report.shard_links);
-  EXPECT_THAT(first().what, HasSubstr("9 s. It may lack the latest changes of users"));
+  EXPECT_THAT(first().what, HasSubstr("9 s. It may be missing the latest changes to users"));
 }
 
 TEST_F(ShardHealth, TheWorstProblemOfAnotherShardIsTheHeadline) {
@@ -138,14 +138,14 @@ TEST_F(ShardHealth, AShardIsNotUnhealthyBecauseAnotherOneIsSilent) {
   cluster.members = {{.id = cluster.self}};
   const ShardSummary summary = summarize_shard(cluster);
   EXPECT_EQ(summary.severity, Severity::kNote);
-  EXPECT_THAT(summary.problem, HasSubstr("Shard 1 has not answered shard 2"));
+  EXPECT_THAT(summary.problem, HasSubstr("Shard 1 has not responded to shard 2"));
 }
 
 TEST_F(ShardHealth, ASilenceThatOnlyAnotherShardNoticesIsAWarning) {
-  third.summary = {.severity = Severity::kNote, .problem = "Shard 1 has not answered shard 3."};
+  third.summary = {.severity = Severity::kNote, .problem = "Shard 1 has not responded to shard 3."};
   pass(1);
   EXPECT_EQ(first().severity, Severity::kWarning);
-  EXPECT_THAT(first().what, HasSubstr("Shard 3 reports: Shard 1 has not answered"));
+  EXPECT_THAT(first().what, HasSubstr("Shard 3 reports: Shard 1 has not responded"));
   host.own.contacts.front().silent_us = 12'000'000;
   pass(1);
   EXPECT_EQ(std::ranges::count(found(), Rule::kShardUnhealthy, &Finding::rule), 0);
@@ -155,13 +155,21 @@ TEST_F(ShardHealth, TheShardWithTheFewestSpareNodesCounts) {
   ClusterStatus cluster = monitor.cluster();
   cluster.members = {{.id = 1}, {.id = 2}, {.id = 3}};
   cluster.shard_links[1].summary = cluster.shard_links[2].summary = {.spare_nodes = 1};
-  EXPECT_THAT(findings(cluster).front().what, testing::EndsWith("One may be taken down."));
+  EXPECT_THAT(findings(cluster).front().what, testing::EndsWith("One node can be stopped safely."));
   cluster.shard_links[2].summary->spare_nodes = 0;
   EXPECT_THAT(findings(cluster).front().what,
-              HasSubstr("None may be taken down. Shard 3 has the fewest"));
+              HasSubstr("Do not stop any node. Shard 3 has the fewest"));
   cluster.shard_links[1].summary.reset();
   EXPECT_THAT(findings(cluster).front().what,
-              HasSubstr("None may be taken down. The state of shard 1"));
+              HasSubstr("Do not stop any node. The state of shard 1"));
+}
+
+TEST_F(ShardHealth, AMembersCommandInAdviceSelectsTheShard) {
+  ClusterStatus cluster = monitor.cluster();
+  cluster.members = {{.id = 1}, {.id = 2}, {.id = 3, .answers = false, .silent_us = 9'000'000}};
+  EXPECT_THAT(findings(cluster),
+              testing::Contains(testing::Field(
+                  &Finding::advice, HasSubstr("run 'raftkv-cli members replace --shard 2'."))));
 }
 
 TEST_F(ShardHealth, AShardWithSlotsNeedsEachBackupThatAnotherShardHas) {
@@ -182,7 +190,7 @@ TEST_F(ShardHealth, ABackupFromBeforeAMoveIsAWarning) {
       {.shard = 2, .handoff_ms = static_cast<int64_t>(cluster.now_s - 100) * 1000});
   cluster.backups.all = {{.location = "/b", .max_age_s = 86'400, .age_s = 200}};
   EXPECT_THAT(findings(cluster).front().what,
-              HasSubstr("got slots 100 s ago, after its newest backup"));
+              HasSubstr("received slots 100 s ago, and its most recent backup"));
   cluster.backups.all.front().age_s = 90;
   EXPECT_EQ(findings(cluster).front().rule, Rule::kWell);
 }
@@ -195,16 +203,16 @@ TEST_F(ShardHealth, AShardIsOutdatedOnlyIfItLacksOneChangeForLong) {
     EXPECT_EQ(first().rule, Rule::kWell);
   }
   pass(5);
-  EXPECT_THAT(first().what, HasSubstr("Shard 3 has lacked a change"));
+  EXPECT_THAT(first().what, HasSubstr("Shard 3 has not applied a change"));
   third.shared_version = host.own.contacts.front().shared_version = record.shared_version + 1;
   pass(6);
-  EXPECT_THAT(first().what, HasSubstr("Shard 2 has lacked a change"));
+  EXPECT_THAT(first().what, HasSubstr("Shard 2 has not applied a change"));
 }
 
 TEST_F(ShardHealth, AnImportWithoutAMoverIsAWarning) {
   record.importing = SlotSet({0, 9});
   EXPECT_EQ(first().rule, Rule::kWell);
-  EXPECT_EQ(found().back().what, "Shard 2 imports 10 slots (0-9).");
+  EXPECT_EQ(found().back().what, "Shard 2 is importing 10 slots (0-9).");
   host.own.import_idle_ms = 61'000;
   EXPECT_EQ(first().rule, Rule::kStalledImport);
 }
@@ -212,19 +220,19 @@ TEST_F(ShardHealth, AnImportWithoutAMoverIsAWarning) {
 TEST_F(ShardHealth, EachStepOfAMigrationIsAnEvent) {
   record.importing = SlotSet({0, 9});
   record.import_epoch = 1;
-  EXPECT_THAT(new_events(), ElementsAre("Shard 2 imports 10 slots (0-9)."));
+  EXPECT_THAT(new_events(), ElementsAre("Shard 2 started importing 10 slots (0-9)."));
   record.import_epoch = 2;
-  EXPECT_THAT(new_events(), ElementsAre(HasSubstr("has aborted"), HasSubstr("imports")));
+  EXPECT_THAT(new_events(), ElementsAre(HasSubstr("aborted"), HasSubstr("started importing")));
   record.topology.slots.assign(std::exchange(record.importing, {}), {.shard = 2});
   record.import_epoch = 0;
-  EXPECT_THAT(new_events(), ElementsAre("Shard 2 has taken over 10 slots (0-9) from shard 1."));
+  EXPECT_THAT(new_events(), ElementsAre("Shard 2 took over 10 slots (0-9) from shard 1."));
   record.topology.slots.assign(SlotSet({100, 100}), {.shard = 3});
-  record.trimming = true;
-  EXPECT_THAT(new_events(), ElementsAre("Shard 2 has handed off 1 slot (100) to shard 3.",
-                                        HasSubstr("deletes the keys")));
-  EXPECT_EQ(found().back().rule, Rule::kTrim);
-  record.trimming = false;
-  EXPECT_THAT(new_events(), ElementsAre(HasSubstr("has deleted the keys")));
+  record.cleaning = true;
+  EXPECT_THAT(new_events(), ElementsAre("Shard 2 handed off 1 slot (100) to shard 3.",
+                                        HasSubstr("started cleaning up keys")));
+  EXPECT_EQ(found().back().rule, Rule::kCleanup);
+  record.cleaning = false;
+  EXPECT_THAT(new_events(), ElementsAre(HasSubstr("finished cleaning up keys")));
 }
 
 TEST(ShardLinks, AShardThatLacksAChangeOfTheUsersIsNotHealthy) {

@@ -91,14 +91,15 @@ TEST_F(RoutesTest, TheStatusHasTheUsageOfEachNode) {
   EXPECT_TRUE(members[2].at("keys").is_null()) << "an older release does not send it";
 }
 
-TEST_F(RoutesTest, AClusterIsNamedByItsIdUnlessItHasASentinelName) {
-  const auto name_with = [this](const char* sentinel_name) {
-    host.settings_field = {{"sentinel_name", sentinel_name}};
+TEST_F(RoutesTest, AClusterIsNamedByItsIdUnlessItHasAName) {
+  const auto name_with = [this](const char* sentinel_name, const char* cluster_name = "") {
+    host.settings_field = {{"sentinel_name", sentinel_name}, {"cluster_name", cluster_name}};
     pass_a_second();
     return Json::parse(get("/api/status").body)["cluster_name"].get<std::string>();
   };
-  EXPECT_EQ(name_with("mymaster"), host.cluster_id().substr(0, 8));
+  EXPECT_EQ(name_with("mymaster"), host.shard_id().substr(0, 8));
   EXPECT_EQ(name_with("orders"), "orders");
+  EXPECT_EQ(name_with("orders", "shop/production"), "shop/production");
 }
 
 // In containers the nodes listen everywhere, and their machine forwards ports to them.

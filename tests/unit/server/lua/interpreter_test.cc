@@ -177,7 +177,7 @@ TEST_F(Scripts, CanNotRunByteCode) {
   EXPECT_THAT(run("local s = string.dump(function() end) "
                   "return {load(function() local t = s s = nil return t end)}"),
               StartsWith("*0"));
-  EXPECT_THAT(run("\x1bLuaQ"), HasSubstr("byte code"));
+  EXPECT_THAT(run("\x1bLuaQ"), HasSubstr("bytecode"));
 }
 
 // Compiled code may take an eighth of the memory limit, here 4 MiB.
@@ -209,7 +209,9 @@ TEST_F(Scripts, AreStoppedWhenTheirTimeIsOver) {
            "local t = {'x'} for i = 1, 60 do t = {t, t} end return t",
            "local t = {'x'} for i = 1, 60 do t = {t, t} end return cjson.encode(t)",
        }) {
-    EXPECT_THAT(run_by(timed, endless), StartsWith("-ERR the script was stopped after 20 ms, "))
+    EXPECT_THAT(
+        run_by(timed, endless),
+        StartsWith("-ERR the script was stopped because it exceeded the time limit of 20 ms"))
         << endless;
     EXPECT_FALSE(done);
     EXPECT_EQ(run_by(timed, "return 1"), ":1\r\n");
@@ -242,7 +244,9 @@ TEST_F(Scripts, AreStoppedSoonWhateverTakesTheirTime) {
            "return cjson.encode(all)",
        }) {
     const double ms = test::cpu_ms([&] {
-      EXPECT_THAT(run_by(timed, endless), StartsWith("-ERR the script was stopped after 20 ms, "))
+      EXPECT_THAT(
+          run_by(timed, endless),
+          StartsWith("-ERR the script was stopped because it exceeded the time limit of 20 ms"))
           << endless;
     });
     EXPECT_LT(ms, 500) << endless;
@@ -266,7 +270,7 @@ TEST_F(Scripts, AreStoppedWhileTheyVisitAnEmptiedTable) {
   for (const char* visit : {"return all", "cjson.encode(all)", "cmsgpack.pack(all)"}) {
     answers.logged.clear();
     const double ms = test::cpu_ms([&] {
-      EXPECT_THAT(run_by(limited, prepare + visit), HasSubstr("the longest that one may take"));
+      EXPECT_THAT(run_by(limited, prepare + visit), HasSubstr("exceeded the time limit"));
     });
     EXPECT_LT(ms, 2 * prepare_ms + 2000) << visit;
   }
@@ -279,7 +283,9 @@ TEST_F(Scripts, AreStoppedWhileTheyAreCompiled) {
   for (const std::string& source :
        {slow, std::string("return loadstring('local a return a' .. (' and a'):rep(60000))")}) {
     const double ms = test::cpu_ms([&] {
-      EXPECT_THAT(run_by(timed, source), StartsWith("-ERR the script was stopped after 20 ms, "));
+      EXPECT_THAT(
+          run_by(timed, source),
+          StartsWith("-ERR the script was stopped because it exceeded the time limit of 20 ms"));
     });
     EXPECT_LT(ms, 500);
     EXPECT_FALSE(done);
@@ -303,8 +309,9 @@ std::vector<std::string> strings_of_one_hash() {
 TEST_F(Scripts, AreStoppedWhileTheyGetTheirArguments) {
   const std::vector<std::string> alike = strings_of_one_hash();
   const double ms = test::cpu_ms([&] {
-    EXPECT_THAT(run_by(timed, "return 1", {alike.begin(), alike.end()}),
-                StartsWith("-ERR the script was stopped after 20 ms, "));
+    EXPECT_THAT(
+        run_by(timed, "return 1", {alike.begin(), alike.end()}),
+        StartsWith("-ERR the script was stopped because it exceeded the time limit of 20 ms"));
   });
   EXPECT_LT(ms, 500);
   EXPECT_EQ(run_by(timed, "return #ARGV", {"a", "b"}), ":2\r\n");
@@ -317,8 +324,9 @@ TEST_F(Scripts, AreStoppedWhileTheyGetRepliesOrDecode) {
   json += "0]";
   for (const char* slow : {"return #redis.call('ALIKE')", "return #cjson.decode(ARGV[1])"}) {
     const double ms = test::cpu_ms([&] {
-      EXPECT_THAT(run_by(timed, slow, {json}),
-                  StartsWith("-ERR the script was stopped after 20 ms, "));
+      EXPECT_THAT(
+          run_by(timed, slow, {json}),
+          StartsWith("-ERR the script was stopped because it exceeded the time limit of 20 ms"));
     });
     EXPECT_LT(ms, 500) << slow;
   }
@@ -387,7 +395,7 @@ TEST_F(Scripts, ResumeCoroutinesWithoutFreeMemory) {
     const std::string source =
         prepare + "local function go(...) fill() return " + call +
         " end local function deep(...) go(unpack(u)) end pcall(deep, unpack(t)) return 1";
-    EXPECT_THAT(run(source), testing::AnyOf(":1\r\n", HasSubstr("more than 32 MB")));
+    EXPECT_THAT(run(source), testing::AnyOf(":1\r\n", HasSubstr("memory limit of 32 MB")));
   }
   EXPECT_EQ(
       run("local f = coroutine.wrap(function(a) return a + coroutine.yield(a) end) "
@@ -445,18 +453,18 @@ TEST_F(Scripts, AreStoppedWhenTheyNeedTooMuchMemory) {
            "local t = {} for i = 1, 9 do t[i] = string.rep(i, 1e7) end",
        }) {
     EXPECT_EQ(run(greedy),
-              "-ERR the script was stopped because it needs more than 32 MB (--script_memory). It "
-              "has changed nothing\r\n")
+              "-ERR the script was stopped because it exceeded the memory limit of 32 MB "
+              "(--script_memory). No changes were made\r\n")
         << greedy;
     EXPECT_FALSE(done);
   }
   EXPECT_EQ(run("return {pcall(string.rep, 'x', 100000000)}"),
             "*2\r\n$-1\r\n$17\r\nnot enough memory\r\n");
-  EXPECT_THAT(run("return #redis.call('LARGE')"), HasSubstr("more than 32 MB"));
+  EXPECT_THAT(run("return #redis.call('LARGE')"), HasSubstr("memory limit of 32 MB"));
 }
 
 TEST_F(Scripts, HaveTheirArgumentsCountedAsTheirMemory) {
-  EXPECT_THAT(run("return 1", {std::string(33 << 20, 'x')}), HasSubstr("more than 32 MB"));
+  EXPECT_THAT(run("return 1", {std::string(33 << 20, 'x')}), HasSubstr("memory limit of 32 MB"));
   EXPECT_FALSE(done);
 }
 
@@ -513,7 +521,7 @@ TEST_F(Scripts, AreNotStoppedForTheMemoryOfOthersThatWereOnlyCompiled) {
 
 TEST_F(Scripts, CanNotMakeLongRepliesOfShortTables) {
   EXPECT_THAT(run("local t = {string.rep('x', 1000000)} for i = 1, 6 do t = {t, t} end return t"),
-              HasSubstr("its reply has more than 32 MB"));
+              HasSubstr("its reply is larger than 32 MB"));
   EXPECT_FALSE(done);
   EXPECT_THAT(run("local t = {} t[1] = t return t"), HasSubstr("reached lua stack limit"));
 }

@@ -172,7 +172,7 @@ TEST_F(Libraries, AreStoppedWhenTheyTakeTooLongToLoad) {
        }) {
     EXPECT_THAT(load_by(timed, endless),
                 ::testing::MatchesRegex("ERR Error registering functions: ERR FUNCTION LOAD "
-                                        "timeout: a library may take [0-9]+ ms to load"))
+                                        "timeout: a library must load within [0-9]+ ms"))
         << endless;
     EXPECT_EQ(load_by(timed, kCounter), "count ");
   }
@@ -204,7 +204,7 @@ TEST_F(Libraries, MayTakeOnlyAPartOfACall) {
 
 TEST_F(Libraries, HaveALimitOfFunctionsAndTheirText) {
   EXPECT_THAT(load("for i = 1, 1001 do redis.register_function('f' .. i, redis.log) end"),
-              HasSubstr("may have at most 1000 functions"));
+              HasSubstr("is limited to 1000 functions"));
   EXPECT_THAT(load("redis.register_function{function_name = 'f', callback = redis.log, "
                    "description = ('x'):rep(300000)}"),
               HasSubstr("256 KB"));

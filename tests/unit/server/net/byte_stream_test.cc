@@ -198,9 +198,9 @@ TEST_F(ByteStreamTest, AListeningSocketAcceptsStreams) {
   const auto refused = listener.open(loop_.get(), request, on_connection);
   ASSERT_FALSE(refused);
   EXPECT_EQ(refused.error().text,
-            "can't listen for tests on 127.0.0.1:" + std::to_string(acceptor_.port()) +
-                ": address already in use; end the process that uses it, or choose another port "
-                "with --listen");
+            "could not listen for tests on 127.0.0.1:" + std::to_string(acceptor_.port()) +
+                ": address already in use; stop the process that is using the port, or choose "
+                "another port with --listen");
   EXPECT_EQ(listener.port(), 0);
 
   request.port = 0;

@@ -479,7 +479,7 @@ TEST_F(ListenerLimitsTest, AnOccupiedPortIsOneClearLine) {
   const auto started = second.start();
   ASSERT_FALSE(started);
   EXPECT_THAT(started.error().text,
-              AllOf(HasSubstr("can't listen for clients on 127.0.0.1:"),
+              AllOf(HasSubstr("could not listen for clients on 127.0.0.1:"),
                     HasSubstr("address already in use"), HasSubstr("--listen")));
 }
 

@@ -33,8 +33,8 @@ class TlsStream : public testing::Test {
     EXPECT_EQ(policy_.handshakes, 0U);
   }
 
-  std::unique_ptr<tls::Session> client_session() const {
-    return tls::Session::connect(policy_.config.context, "a", tls::Verify::kNo);
+  std::unique_ptr<tls::Stream> client_session() const {
+    return tls::Stream::connect(policy_.config.context, "a", tls::Verify::kNo);
   }
   std::string client_hello() const {
     const auto session = client_session();
@@ -89,8 +89,8 @@ class TlsRecords : public testing::Test {
   char space_[4096] = {};
   SSL_CTX* const client_context_ = SSL_CTX_new(TLS_client_method());
   SSL* const client_ = SSL_new(client_context_);
-  const std::unique_ptr<tls::Session> server_ =
-      tls::Session::accept(tls::Context::self_signed(), tls::Verify::kNo);
+  const std::unique_ptr<tls::Stream> server_ =
+      tls::Stream::accept(tls::Context::self_signed(), tls::Verify::kNo);
 };
 
 TEST_F(TlsRecords, AKeyMayBeUpdatedButNotInAFlood) {
@@ -101,7 +101,7 @@ TEST_F(TlsRecords, AKeyMayBeUpdatedButNotInAFlood) {
   ASSERT_EQ(SSL_write(client_, "b", 1), 1);
   EXPECT_EQ(read(), 0U);
   EXPECT_TRUE(server_->input_over());
-  EXPECT_EQ(server_->error(), "it updates its TLS keys too often");
+  EXPECT_EQ(server_->error(), "the remote side sent too many TLS key updates");
 }
 
 TEST_F(TlsRecords, TinyOnesAreDecryptedInSmallSteps) {
@@ -137,7 +137,7 @@ TEST_F(TlsStream, AReaderThatWaitsCostsTheWriterOneBatchOfMemory) {
   EXPECT_GT(server.stream.unsent(), text.size() / 4);
   EXPECT_LE(server.stream.unsent(), rest);
   EXPECT_GT(server.stream.buffered_output(), 0U);
-  EXPECT_LT(server.stream.buffered_output(), tls::Session::kBatchBytes + 1024);
+  EXPECT_LT(server.stream.buffered_output(), tls::Stream::kBatchBytes + 1024);
   client.stream.set_reading(true);
   ASSERT_TRUE(loop_.until([&] { return client.input_end.has_value(); }));
   EXPECT_EQ(client.input_end, UV_EOF);

@@ -83,7 +83,7 @@ class DialerTest : public PeerTransportTest {
 TEST_F(DialerTest, AnAnswerThatComesAfterTheAttemptHasTimedOutIsUsed) {
   const auto one = start_with_names();
   const auto two = start_two();
-  ASSERT_TRUE(fails_with(*one, "the name server has not answered for n2"));
+  ASSERT_TRUE(fails_with(*one, "DNS lookup for n2"));
   loop_.turns(100);
   EXPECT_EQ(names_->asked("n2"), 1) << "further attempts wait for the same lookup";
   names_->answer("n2", at("127.0.0.1"));

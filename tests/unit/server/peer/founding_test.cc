@@ -43,7 +43,7 @@ class Machine {
     static uint64_t runs = 0;
     stored = identity_at_start(stored, flags).value();
     registry.emplace(PeerRegistry::Options{
-        .cluster_id = flags.cluster_id,
+        .shard_id = flags.shard_id,
         .self = {.id = id(), .client_port = listen_port},
         .members = {},
         .known = {},
@@ -51,8 +51,8 @@ class Machine {
         .run = ++runs,
         .listed = flags.listed,
         .on_founded =
-            [this, flags](const Founders& founders, const std::string& cluster_id) {
-              stored = founder_identity(stored, {flags.listed, cluster_id}, founders);
+            [this, flags](const Founders& founders, const std::string& shard_id) {
+              stored = founder_identity(stored, {flags.listed, shard_id}, founders);
             },
         .on_joined =
             [this](const Founders& founders) { stored = joined_identity(stored, founders); },
@@ -99,7 +99,7 @@ void connect(Machine& one, Machine& other) {
 TEST(ClusterName, MayBeMissingOnlyBetweenMembersOfOneCluster) {
   const auto accepts = [](const char* name, const char* id, const char* own_name,
                           const char* own_id) {
-    return !cluster_name_mismatch({.cluster_id = id, .cluster_name = name}, own_name, own_id);
+    return !cluster_name_mismatch({.shard_id = id, .cluster_name = name}, own_name, own_id);
   };
   EXPECT_TRUE(accepts("a", "", "a", "1"));
   EXPECT_TRUE(accepts("", "1", "a", "1"));
@@ -135,7 +135,7 @@ TEST_F(Founding, AllStoreTheSameIdAndMembers) {
   found();
   for (const Machine* machine : {&one_, &two_, &three_}) {
     EXPECT_FALSE(machine->registry->founding());
-    EXPECT_EQ(machine->stored.cluster_id, one_.stored.cluster_id);
+    EXPECT_EQ(machine->stored.shard_id, one_.stored.shard_id);
     EXPECT_EQ(machine->stored.founders, one_.stored.founders);
     EXPECT_EQ(first_members(machine->stored, {}), flags_.listed);
   }
@@ -147,7 +147,7 @@ TEST_F(Founding, AllFoundersNeedTheSameFile) {
     machine.restart(flags_);
   };
   give(one_, "A");
-  EXPECT_THAT(one_.dials(two_), HasSubstr("node 1 has A, and node 2 has none"));
+  EXPECT_THAT(one_.dials(two_), HasSubstr("(node 1: A; node 2: none)"));
   give(two_, "A");
   give(three_, "A");
   connect(one_, two_);
@@ -156,18 +156,18 @@ TEST_F(Founding, AllFoundersNeedTheSameFile) {
   // It was counted as a founder, but has not stored that.
   one_.registry->on_disconnected(2);
   give(two_, "B");
-  EXPECT_THAT(two_.dials(one_), HasSubstr("node 2 has B, and node 1 has A"));
+  EXPECT_THAT(two_.dials(one_), HasSubstr("(node 2: B; node 1: A)"));
   EXPECT_FALSE(two_.stored.has_cluster());
   give(two_, "A");
   connect(one_, two_);
   EXPECT_TRUE(two_.stored.import_pending);
-  EXPECT_EQ(two_.stored.cluster_id, cluster_id_of(founders_of(one_.stored), "A"));
-  EXPECT_NE(two_.stored.cluster_id, cluster_id_of(founders_of(one_.stored), "B"));
+  EXPECT_EQ(two_.stored.shard_id, shard_id_of(founders_of(one_.stored), "A"));
+  EXPECT_NE(two_.stored.shard_id, shard_id_of(founders_of(one_.stored), "B"));
 }
 
 TEST_F(Founding, TheSameListGivesAnotherIdEachTime) {
   const ClusterFlags alone{.listed = list_of({1})};
-  EXPECT_NE(Machine(1, alone).stored.cluster_id, Machine(1, alone).stored.cluster_id);
+  EXPECT_NE(Machine(1, alone).stored.shard_id, Machine(1, alone).stored.shard_id);
 }
 
 TEST_F(Founding, ANodeThatCrashedInTheMiddleLearnsTheResultFromAnyFounder) {
@@ -179,7 +179,7 @@ TEST_F(Founding, ANodeThatCrashedInTheMiddleLearnsTheResultFromAnyFounder) {
   two_.restart({.listed = list_of({1, 2, 3}, "new")});
   EXPECT_EQ(two_.dials(one_), "");
   EXPECT_EQ(founders_of(two_.stored), founders_of(one_.stored));
-  EXPECT_EQ(two_.stored.cluster_id, one_.stored.cluster_id);
+  EXPECT_EQ(two_.stored.shard_id, one_.stored.shard_id);
 }
 
 TEST_F(Founding, ANodeThatHasLeftMustAnswerAgain) {
@@ -197,7 +197,7 @@ TEST_F(Founding, TheListsAndGivenIdsMustBeEqual) {
        {ClusterFlags{list_of({1, 2})}, ClusterFlags{list_of({1, 2, 3}, "new")},
         ClusterFlags{flags_.listed, kGivenId}}) {
     two_.restart(other);
-    EXPECT_THAT(two_.dials(one_), HasSubstr("differ in --cluster or --cluster_id"));
+    EXPECT_THAT(two_.dials(one_), HasSubstr("have different --cluster or --shard_id"));
   }
 }
 
@@ -209,7 +209,7 @@ TEST_F(Founding, AWipedFounderIsRefusedEvenByANodeThatHasNeverMetIt) {
   EXPECT_THAT(wiped.dials(two_), HasSubstr("its data directory was replaced"));
   EXPECT_THAT(two_.dials(wiped), HasSubstr("its data directory was replaced"));
   EXPECT_FALSE(wiped.stored.has_cluster());
-  wiped.restart({.cluster_id = one_.stored.cluster_id});
+  wiped.restart({.shard_id = one_.stored.shard_id});
   EXPECT_THAT(two_.registry->validate(wiped.hello_to(two_)).error().message(),
               HasSubstr("was replaced"));
 }
@@ -222,7 +222,8 @@ TEST_F(Founding, ALongerListNeitherChangesAClusterNorFoundsAnother) {
   two_.restart(longer);
   three_.restart(longer);
   connect(two_, three_);
-  EXPECT_THAT(two_.dials(old), AllOf(HasSubstr("already belongs to cluster"), HasSubstr("--join")));
+  EXPECT_THAT(two_.dials(old),
+              AllOf(HasSubstr("already belongs to a cluster"), HasSubstr("--join")));
   EXPECT_TRUE(two_.registry->founding());
 }
 
@@ -231,17 +232,17 @@ TEST_F(Founding, AGivenIdDoesNotMakeTwoClustersOne) {
   connect(one_, two_);
   connect(one_, three_);
   two_.restart({list_of({2}), kGivenId});
-  EXPECT_THAT(one_.dials(two_), HasSubstr("founded separately"));
+  EXPECT_THAT(one_.dials(two_), HasSubstr("bootstrapped separately"));
 }
 
 TEST_F(Founding, AGivenIdMustBeTheStoredOne) {
   found();
   EXPECT_THAT(identity_at_start(one_.stored, {flags_.listed, kGivenId}).error().text,
-              AllOf(HasSubstr(one_.stored.cluster_id), HasSubstr(kGivenId)));
+              AllOf(HasSubstr(one_.stored.shard_id), HasSubstr(kGivenId)));
 }
 
 TEST_F(Founding, ANodeThatJoinsNeverTakesMembersFromItsFlags) {
-  Machine four(4, {.cluster_id = kGivenId});
+  Machine four(4, {.shard_id = kGivenId});
   four.restart({.listed = list_of({4})});
   EXPECT_TRUE(first_members(four.stored, list_of({4})).empty());
 }
@@ -249,20 +250,20 @@ TEST_F(Founding, ANodeThatJoinsNeverTakesMembersFromItsFlags) {
 TEST_F(Founding, AJoinedNodeKnowsTheFoundersAndAWipedLoneFounderIsToldToStop) {
   const ClusterFlags alone{list_of({1}), kGivenId};
   Machine founder(1, alone);
-  Machine joined(2, {.cluster_id = kGivenId});
+  Machine joined(2, {.shard_id = kGivenId});
   founder.registry->set_members(list_of({1, 2}), {.index = 5});
   ASSERT_EQ(founder.dials(joined), "");
-  joined.restart({.cluster_id = kGivenId});
+  joined.restart({.shard_id = kGivenId});
   EXPECT_TRUE(first_members(joined.stored, {}).empty());
   joined.registry->set_members(list_of({1, 2}), {.index = 5});
   EXPECT_EQ(joined.dials(founder), "");
   EXPECT_EQ(founder.claimed_by, 0U);
 
   Machine wiped(1, alone);
-  EXPECT_THAT(joined.dials(wiped), HasSubstr("founded separately"));
+  EXPECT_THAT(joined.dials(wiped), HasSubstr("bootstrapped separately"));
   EXPECT_EQ(wiped.claimed_by, 2U);
   Machine other_cluster(1, {.listed = list_of({1})});
-  EXPECT_THAT(joined.dials(other_cluster), HasSubstr("belongs to cluster"));
+  EXPECT_THAT(joined.dials(other_cluster), HasSubstr("belongs to a different cluster"));
   EXPECT_EQ(other_cluster.claimed_by, 0U);
 }
 
@@ -324,15 +325,15 @@ TEST_F(Copies, ASecondProcessIsToldToExitOnceTheFirstHasProvedToBeAlive) {
   found();
   Machine copy(two_.stored, flags_);
   EXPECT_THAT(one_.registry->validate_welcome(copy.hello_to(one_), 2).error().message(),
-              HasSubstr("connected already"));
+              HasSubstr("already connected"));
   for (int pongs = 0; pongs < 2; ++pongs) {
     EXPECT_THAT(copy.dials(one_),
-                AllOf(HasSubstr("connected already"), Not(HasSubstr("runs twice"))));
+                AllOf(HasSubstr("already connected"), Not(HasSubstr("two instances"))));
     one_.registry->on_pong(two_.hello_to(one_));
   }
-  EXPECT_THAT(copy.dials(one_), HasSubstr("runs twice"));
+  EXPECT_THAT(copy.dials(one_), HasSubstr("two instances"));
   one_.registry->on_disconnected(2);
-  EXPECT_THAT(copy.dials(one_), HasSubstr("runs twice")) << "its log is out of date";
+  EXPECT_THAT(copy.dials(one_), HasSubstr("two instances")) << "its log is out of date";
   two_.restart(flags_);
   EXPECT_EQ(two_.dials(one_), "");
 }
@@ -354,7 +355,7 @@ TEST_F(Copies, TheProcessAtTheStoredAddressIsPreferredToOneThatComesFirst) {
               PeerError::Code::kSecondProcess);
     one_.registry->on_pong(original);
   }
-  EXPECT_THAT(copy.dials(one_), HasSubstr("runs twice"));
+  EXPECT_THAT(copy.dials(one_), HasSubstr("two instances"));
   EXPECT_EQ(two_.dials(one_), "");
 }
 
@@ -362,7 +363,7 @@ TEST_F(Copies, ARestartOnlyWaitsForTheOldConnectionToEnd) {
   found();
   const Hello before_crash = two_.hello_to(one_);
   two_.restart(flags_);
-  EXPECT_THAT(two_.dials(one_), HasSubstr("connected already"));
+  EXPECT_THAT(two_.dials(one_), HasSubstr("already connected"));
   one_.registry->on_pong(before_crash);
   one_.registry->on_disconnected(2);
   for (int pongs = 0; pongs < 2; ++pongs) one_.registry->on_pong(two_.hello_to(one_));

@@ -94,7 +94,7 @@ TEST(Frame, EveryFlippedBitIsNoticedOrWaitsForMore) {
 TEST(Frame, ALengthBeyondTheLimitIsRefusedBeforeItsPayload) {
   const std::string whole = frame(FrameType::kRaft, std::string(101, 'x'));
   EXPECT_EQ(error_of(whole.substr(0, kFrameHeaderBytes), 100),
-            "a frame of 101 bytes, more than the 100 allowed");
+            "frame of 101 bytes exceeds the limit of 100 bytes");
   EXPECT_EQ(error_of(frame(FrameType::kRaft, std::string(100, 'x')), 100), "");
 }
 
@@ -116,10 +116,10 @@ TEST(Frame, UnknownTypesAndVersionsAreNamed) {
   EXPECT_EQ(error_of(other), "unknown frame type 99");
   other = frame(FrameType::kRaft, "x");
   other[5] = 7;
-  EXPECT_EQ(error_of(other), "unknown frame version 7 (this node speaks 1)");
+  EXPECT_EQ(error_of(other), "unknown frame version 7 (this node supports version 1)");
   other = frame(FrameType::kRaft, "x");
   other[6] = 1;
-  EXPECT_EQ(error_of(other), "reserved bytes of a frame header are not zero");
+  EXPECT_EQ(error_of(other), "invalid frame header: reserved bytes are not zero");
 }
 
 TEST(Frame, AnotherProtocolIsRefusedAfterItsFirstBytes) {

@@ -21,7 +21,7 @@ const std::string kOld(32, 'o');
 const std::string kNew(32, 'n');
 
 Hello hello_of(uint64_t id, uint64_t target) {
-  return {.node_id = id, .incarnation = 1000 + id, .target_id = target, .cluster_id = "alpha"};
+  return {.node_id = id, .incarnation = 1000 + id, .target_id = target, .shard_id = "alpha"};
 }
 
 // Both sides of a connection that node 1 makes to node 2.
@@ -116,10 +116,10 @@ TEST(Handshake, APeerWithAMissingOrWrongSecretIsRejected) {
     Meeting meeting(dialler, acceptor);
     const auto hello = meeting.acceptor.check(meeting.proof());
     ASSERT_FALSE(hello);
-    EXPECT_THAT(hello.error().text, HasSubstr("does not know the cluster's secret"));
+    EXPECT_THAT(hello.error().text, HasSubstr("wrong cluster secret"));
     const auto step = meeting.dialler.on_frame({FrameType::kRefusal, ""});
     ASSERT_FALSE(step);
-    EXPECT_THAT(step.error().advice, HasSubstr("give both the same --cluster_secret_file"));
+    EXPECT_THAT(step.error().advice, HasSubstr("use the same --cluster_secret_file on both nodes"));
     EXPECT_EQ(step.error().code, PeerError::Code::kNoCommonSecret);
   }
   EXPECT_FALSE(IncomingHandshake({kNew}).check(""));
@@ -147,7 +147,7 @@ TEST(Handshake, AReplayedOrRelabelledProofIsRejected) {
   for (const std::string& welcome : {proof + own, proof, own, std::string()}) {
     const auto step = meeting.dialler.on_frame({FrameType::kWelcome, welcome});
     ASSERT_FALSE(step);
-    EXPECT_THAT(step.error().text, HasSubstr("somebody else answers at this address"));
+    EXPECT_THAT(step.error().text, HasSubstr("the process at this address is not a node"));
     EXPECT_EQ(step.error().code, PeerError::Code::kFailed);
   }
   ASSERT_TRUE(meeting.acceptor.check(proof));
@@ -156,7 +156,7 @@ TEST(Handshake, AReplayedOrRelabelledProofIsRejected) {
   EXPECT_FALSE(meeting.dialler.on_frame({FrameType::kWelcome, refusal}));
   const auto step = meeting.dialler.on_frame({FrameType::kRefusal, refusal});
   ASSERT_FALSE(step);
-  EXPECT_EQ(step.error().text, "it refuses us: you are not?wanted");
+  EXPECT_EQ(step.error().text, "rejected by the peer: you are not?wanted");
   EXPECT_EQ(step.error().code, PeerError::Code::kLostData);
   EXPECT_EQ(step.error().node, 7u);
   EXPECT_EQ(step.error().advice, "go?away");
@@ -167,14 +167,14 @@ TEST(Handshake, AReplayedOrRelabelledProofIsRejected) {
   std::string forged = refusal;
   forged.back() = 'D';
   EXPECT_THAT(meeting.dialler.on_frame({FrameType::kRefusal, forged}).error().text,
-              HasSubstr("somebody else answers"));
+              HasSubstr("the process at this address"));
 }
 
 TEST(Handshake, NoPeerIsAcceptedBeforeAChallenge) {
   OutgoingHandshake dialler(hello_of(1, 2), {});
   EXPECT_FALSE(dialler.on_frame({FrameType::kWelcome, std::string(200, 'w')}));
   EXPECT_THAT(dialler.on_frame({FrameType::kPong, "12345678"}).error().text,
-              HasSubstr("out of place"));
+              HasSubstr("unexpected frame"));
 }
 
 }  // namespace

@@ -20,7 +20,7 @@ Hello full_hello() {
           .highest_version = 6,
           .incarnation = 5,
           .target_id = 9,
-          .cluster_id = "alpha",
+          .shard_id = "alpha",
           .purpose = Purpose::kSnapshot,
           .claim = MembershipClaim{.index = 10, .committed = true, .mark = "5.9"},
           .client_host = "client.example",
@@ -44,7 +44,7 @@ TEST(Hello, SurvivesARoundTrip) {
   EXPECT_EQ(read->highest_version, 6u);
   EXPECT_EQ(read->incarnation, 5u);
   EXPECT_EQ(read->target_id, 9u);
-  EXPECT_EQ(read->cluster_id, "alpha");
+  EXPECT_EQ(read->shard_id, "alpha");
   EXPECT_EQ(read->purpose, Purpose::kSnapshot);
   ASSERT_TRUE(read->claim);
   EXPECT_EQ(read->claim->index, 10u);
@@ -103,12 +103,12 @@ TEST(Hello, ADuplicateFieldIsRefused) {
   put_field(bytes, 1, uint64_t{2});
   const auto read = decode_hello(bytes);
   ASSERT_FALSE(read);
-  EXPECT_THAT(read.error().text, HasSubstr("its fields are out of order"));
+  EXPECT_THAT(read.error().text, HasSubstr("fields are out of order"));
 }
 
 TEST(Hello, TheRequiredFieldsTakeHalfOfTheFrameAtMost) {
   Hello hello = full_hello();
-  hello.cluster_id.assign(kClusterIdBytesMax, 'c');
+  hello.shard_id.assign(kShardIdBytesMax, 'c');
   hello.client_host = hello.peer_host = std::string(kHostBytesMax, 'h');
   hello.nonce.assign(kNonceBytes, 'n');
   hello.claim->mark.assign(kMarkBytesMax, 'm');
@@ -138,7 +138,7 @@ TEST(Hello, RandomBytesAreAnErrorAndNoMore) {
     }
     const auto read = decode_hello(bytes);
     if (read) {
-      EXPECT_LE(read->cluster_id.size(), kClusterIdBytesMax);
+      EXPECT_LE(read->shard_id.size(), kShardIdBytesMax);
     } else {
       EXPECT_FALSE(read.error().text.empty());
     }

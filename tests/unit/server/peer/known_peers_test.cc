@@ -102,7 +102,7 @@ TEST_F(KnownPeersTest, WhatCouldNotBeWrittenIsWrittenWithTheNextChange) {
   std::filesystem::create_directory(obstacle);
   const auto failed = peers->learn(3, {78, "1.9"});
   ASSERT_FALSE(failed);
-  EXPECT_THAT(failed.error().text, AllOf(HasSubstr(file()), HasSubstr("can't be written")));
+  EXPECT_THAT(failed.error().text, AllOf(HasSubstr(file()), HasSubstr("could not write")));
   EXPECT_EQ(peers->all().size(), 2u);
   EXPECT_EQ(reopened(), (Map{{2, {77}}}));
   std::filesystem::remove(obstacle);

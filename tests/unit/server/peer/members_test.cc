@@ -85,10 +85,10 @@ TEST_F(PeerMembersTest, AGoneMemberGetsWhatWasQueuedAndIsThenRefused) {
   ASSERT_TRUE(until([&] { return one->received.size() == 1; }));
   ASSERT_TRUE(until([&] { return !knows(*one, 3); }));
   ASSERT_TRUE(until([&] {
-    return three->status(1).last_error.message().find("refuses us") != std::string::npos;
+    return three->status(1).last_error.message().find("rejected by the peer") != std::string::npos;
   }));
   EXPECT_THAT(three->status(1).last_error.message(),
-              HasSubstr("node 3 is not a member of this cluster any more;"));
+              HasSubstr("node 3 is no longer a member of this cluster;"));
   one->transport.send(heartbeat(1, 3, 9));  // dropped: node 3 is not known any more
   loop_.turns(20);
   EXPECT_EQ(three->received.size(), 21u);
@@ -213,10 +213,11 @@ TEST_F(PeerMembersTest, ANodeThatLearnsAnOldMembershipContinuesListeningToItsLea
 TEST_F(PeerMembersTest, AJoiningNodeRefusesOtherClustersAndForgetsStrangersOnceItLearnsTheMembers) {
   const auto four = start_joining(4);
   Hello foreign = newer_hello(1, 4, 3);
-  foreign.cluster_id = "another";
+  foreign.shard_id = "another";
   Socket socket = dial(4, foreign);
   ASSERT_TRUE(until(socket, [&] { return socket.ended; }));
-  EXPECT_THAT(frames_in(socket.incoming).at(0).second, HasSubstr("belongs to cluster another"));
+  EXPECT_THAT(frames_in(socket.incoming).at(0).second,
+              HasSubstr("(shard ID another) belongs to a different cluster"));
   four->transport.set_members(members({1, 2, 4}), {.index = 30});
   Socket stranger = dial(4, newer_hello(3, 4, 0));
   ASSERT_TRUE(until(stranger, [&] { return stranger.ended; }));
@@ -285,7 +286,7 @@ TEST_F(PeerMembersTest, AWipedNodeIsToldWhatToDoAndComesBackOnceItsOldSelfIsForg
   EXPECT_THAT(two->status(1).last_error.message(),
               AllOf(HasSubstr("its data directory was replaced"),
                     HasSubstr("raftkv-cli members replace --id 2"),
-                    HasSubstr("members remove and then members add")));
+                    HasSubstr("remove the node and then add it")));
   one->transport.set_members(members({1, 3}), {.index = 5});
   EXPECT_EQ(forgotten, std::vector<uint64_t>{2});
   one->transport.set_members(members({1, 2, 3}), {.index = 6});
@@ -302,7 +303,8 @@ TEST_F(PeerMembersTest, ThePreviousOwnerOfAnIdLosesItsConnections) {
   one->transport.set_members(renewed, {.index = 9});
   ASSERT_TRUE(until([&] { return !linked(*one, 2) && !linked(*two, 1); }));
   ASSERT_TRUE(until([&] {
-    return two->status(1).last_error.message().find("given to another node") != std::string::npos;
+    return two->status(1).last_error.message().find("reassigned to another node") !=
+           std::string::npos;
   }));
   two.reset();
   PeerOptions anew = options(2);
@@ -389,7 +391,7 @@ TEST_F(PeerMembersTest, AHostNameThatFitsIntoNoHelloIsAnError) {
   Node one(loop_, nodes_, std::move(long_name));
   const auto started = one.transport.start();
   ASSERT_FALSE(started);
-  EXPECT_THAT(started.error().text, HasSubstr("too long: at most 255 bytes"));
+  EXPECT_THAT(started.error().text, HasSubstr("too long (maximum 255 bytes)"));
 }
 
 }  // namespace

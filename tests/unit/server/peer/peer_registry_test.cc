@@ -39,7 +39,7 @@ class BookKeeper {
   explicit BookKeeper(uint64_t id, std::vector<Member> founders = {member(1), member(2), member(3)},
                       uint64_t incarnation = 0)
       : registry(
-            {.cluster_id = "alpha",
+            {.shard_id = "alpha",
              .incarnation = incarnation != 0 ? incarnation : 1000 + id,
              .self = member(id),
              .joining = founders.empty(),
@@ -107,16 +107,18 @@ TEST(PeerRegistry, EachThingThatIsWrongIsNamed) {
     return one.refuses(hello);
   };
   EXPECT_EQ(with([](Hello&) {}), "");
-  EXPECT_THAT(with([](Hello& hello) { hello.cluster_id = "beta"; }),
-              HasSubstr("node 2 belongs to cluster beta, node 1 to cluster alpha"));
+  EXPECT_THAT(with([](Hello& hello) { hello.shard_id = "beta"; }),
+              HasSubstr("node 2 (shard ID beta) belongs to a different cluster or shard "
+                        "than node 1 (shard ID alpha)"));
   EXPECT_THAT(with([](Hello& hello) { hello.target_id = 3; }),
               HasSubstr("this is node 1, not node 3"));
-  EXPECT_THAT(with([](Hello& hello) { hello.node_id = 1; }), HasSubstr("two nodes claim the id 1"));
+  EXPECT_THAT(with([](Hello& hello) { hello.node_id = 1; }),
+              HasSubstr("two nodes are using node ID 1"));
   EXPECT_THAT(with([](Hello& hello) { hello.node_id = 9; }), HasSubstr("node 9 is not a member"));
   EXPECT_THAT(with([](Hello& hello) { hello.purpose = static_cast<Purpose>(99); }),
-              HasSubstr("wants something that node 1 does not know"));
+              HasSubstr("connection type that node 1 does not support"));
   EXPECT_THAT(with([](Hello& hello) { hello.lowest_version = hello.highest_version = 99; }),
-              AllOf(HasSubstr("node 2 speaks versions 99 to 99"), HasSubstr("--version")));
+              AllOf(HasSubstr("node 2 supports versions 99 to 99"), HasSubstr("--version")));
 }
 
 TEST(PeerRegistry, TheAnsweringNodeMustBeTheDialledOne) {
@@ -124,7 +126,7 @@ TEST(PeerRegistry, TheAnsweringNodeMustBeTheDialledOne) {
   EXPECT_TRUE(one.registry.validate_welcome(hello_of_two(), 2));
   const auto verdict = one.registry.validate_welcome(hello_of_two(), 3);
   ASSERT_FALSE(verdict);
-  EXPECT_THAT(verdict.error().message(), HasSubstr("node 2 answered, not node 3"));
+  EXPECT_THAT(verdict.error().message(), HasSubstr("reached node 2 instead of node 3"));
 }
 
 // --- which nodes are known --------------------------------------------------------------------
@@ -147,7 +149,7 @@ TEST(PeerRegistry, AWipedMemberIsRefusedAlsoByALaterRun) {
 TEST(PeerRegistry, ARefusedHelloTeachesNothing) {
   BookKeeper one(1);
   Hello hello = hello_of_two();
-  hello.cluster_id = "beta";
+  hello.shard_id = "beta";
   hello.incarnation = 1;
   EXPECT_NE(one.refuses(hello), "");
   EXPECT_EQ(one.refuses(hello_of_two()), "");
@@ -166,7 +168,7 @@ TEST(PeerRegistry, AnIdThatIsUsedAgainBelongsToTheNewNodeForEveryObserver) {
   EXPECT_EQ(one.peer_file.at(3), (KnownPeer{4711, "2.50"}));
   anew.registry.set_members(members, at(52));
   EXPECT_EQ(one.refuses(anew), "");
-  EXPECT_EQ(one.refuses(BookKeeper(3, {}, 4712)).find("node 3 has forgotten its votes"), 0u);
+  EXPECT_EQ(one.refuses(BookKeeper(3, {}, 4712)).find("node 3 cannot rejoin under its old ID"), 0u);
 }
 
 // The old node 3 was down while it was removed. It returns before the new node 3 has been met.
@@ -174,7 +176,7 @@ TEST(PeerRegistry, ARemovedNodeDoesNotPassForItsSuccessor) {
   BookKeeper one(1);
   one.registry.set_members({member(1), member(2), member(3, "2.50")}, at(52));
   EXPECT_THAT(one.refuses(BookKeeper(3)),
-              AllOf(HasSubstr("its id has been given to another node"), HasSubstr("--join")));
+              AllOf(HasSubstr("its ID has been reassigned to another node"), HasSubstr("--join")));
   EXPECT_EQ(one.refuses(BookKeeper(3, {}, 4711)), "");
 }
 
@@ -229,10 +231,10 @@ TEST(PeerRegistry, AStrangerIsLetInOnlyIfItsMembershipIsNewer) {
   EXPECT_TRUE(one.peer_file.empty());
   Hello hello = nine.registry.hello(1, Purpose::kMessages);
   hello.peer_port = 0;
-  EXPECT_THAT(one.refuses(hello), HasSubstr("no address to answer it"));
+  EXPECT_THAT(one.refuses(hello), HasSubstr("did not announce an address"));
   hello.peer_port = 1;
   hello.peer_host = "two words";
-  EXPECT_THAT(one.refuses(hello), HasSubstr("no address to answer it"));
+  EXPECT_THAT(one.refuses(hello), HasSubstr("did not announce an address"));
 }
 
 // The log of an old leader has a membership change that no other node got. Its index is higher than
@@ -251,7 +253,7 @@ TEST(PeerRegistry, ARemovedNodeIsToldSo) {
   BookKeeper one(1);
   one.registry.set_members({member(1), member(2)}, at(5));
   EXPECT_THAT(one.refuses(BookKeeper(3)),
-              HasSubstr("node 3 is not a member of this cluster any more;"));
+              HasSubstr("node 3 is no longer a member of this cluster;"));
 }
 
 TEST(PeerRegistry, AJoiningNodeAcceptsItsWholeClusterUntilItLearnsTheMembers) {
@@ -261,8 +263,8 @@ TEST(PeerRegistry, AJoiningNodeAcceptsItsWholeClusterUntilItLearnsTheMembers) {
   EXPECT_EQ(four.port_of(1), 17001);
   EXPECT_TRUE(four.peer_file.empty());
   Hello foreign = BookKeeper(2).registry.hello(4, Purpose::kMessages);
-  foreign.cluster_id = "beta";
-  EXPECT_THAT(four.refuses(foreign), HasSubstr("belongs to cluster beta"));
+  foreign.shard_id = "beta";
+  EXPECT_THAT(four.refuses(foreign), HasSubstr("(shard ID beta) belongs to a different cluster"));
   four.registry.set_members({member(1), member(4, "1.8")}, at(9));
   EXPECT_EQ(four.state(1), PeerState::kMember);
   EXPECT_THAT(four.refuses(BookKeeper(2)), HasSubstr("node 2 is not a member"));

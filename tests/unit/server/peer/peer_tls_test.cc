@@ -55,7 +55,7 @@ TEST_F(PeerTlsTest, AManInTheMiddleIsRefused) {
   End back(loop_);
   ASSERT_EQ(back.stream.connect(*numeric_address("127.0.0.1", port(4))), 0);
   ASSERT_TRUE(until([&] { return back.connected == 0; }));
-  back.stream.start_tls(tls::Session::connect(policy.config.context, "a", tls::Verify::kNo));
+  back.stream.start_tls(tls::Stream::connect(policy.config.context, "a", tls::Verify::kNo));
   ASSERT_TRUE(until([&] { return back.stream.step_handshake().value(); }));
   back.stream.set_reading(true);
   ListeningSocket middle;
@@ -73,7 +73,8 @@ TEST_F(PeerTlsTest, AManInTheMiddleIsRefused) {
     if (!back.input.empty()) front.send(std::exchange(back.input, {}));
     return one->status(2).connected || one->status(2).last_error.code != PeerError::Code::kNone;
   }));
-  EXPECT_THAT(one->status(2).last_error.message(), testing::HasSubstr("no secret in common"));
+  EXPECT_THAT(one->status(2).last_error.message(),
+              testing::HasSubstr("the cluster secrets differ"));
 
   bool closed = false;
   middle.close([&] { closed = true; });

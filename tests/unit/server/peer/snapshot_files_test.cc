@@ -114,7 +114,7 @@ TEST_F(SnapshotFilesTest, AFileThatBecomesShorterIsAnError) {
   (*what)->read(400, 200, [&](auto result) { read = std::move(result); });
   ASSERT_TRUE(until([&] { return read.has_value(); }));
   ASSERT_FALSE(*read);
-  EXPECT_THAT(read->error().text, HasSubstr("shorter"));
+  EXPECT_THAT(read->error().text, HasSubstr("unexpected end of file"));
 }
 
 TEST_F(SnapshotFilesTest, APartialFileIsResumedAndVerified) {
@@ -150,7 +150,7 @@ TEST_F(SnapshotFilesTest, APartialFileThatWasDamagedIsThrownAwayAtTheEnd) {
     ASSERT_TRUE(append(sink, bytes.substr(7000)));
     const auto finished = finish(sink);
     ASSERT_FALSE(finished);
-    EXPECT_THAT(finished.error().text, HasSubstr("the offered checksum"));
+    EXPECT_THAT(finished.error().text, HasSubstr("snapshot checksum mismatch"));
     EXPECT_FALSE(fs::exists(path(name)));
   }
   write(name, bytes + "longer than the whole");

@@ -108,7 +108,7 @@ TEST_F(PeerSnapshotTest, AFileThatIsNotWhatWasOfferedIsNotInstalled) {
   const auto result = send(*one, 2, what);
   ASSERT_TRUE(until([&] { return result->has_value(); }));
   ASSERT_FALSE(**result);
-  EXPECT_THAT((*result)->error().text, HasSubstr("the receiver says: another checksum"));
+  EXPECT_THAT((*result)->error().text, HasSubstr("the receiver reported: another checksum"));
   EXPECT_FALSE(installed);
   EXPECT_TRUE(store.bytes.empty()) << "it would be resumed";
 }
@@ -152,8 +152,8 @@ TEST_F(PeerSnapshotTest, ARefusedOfferEndsTheTransferWithAReason) {
   const auto result = send(*one, 2, source("bytes"));
   const auto deaf = send(*one, 3, source("bytes"));
   ASSERT_TRUE(until([&] { return result->has_value() && deaf->has_value(); }));
-  EXPECT_THAT((*result)->error().text, HasSubstr("it refuses: it has index 90 already"));
-  EXPECT_THAT((*deaf)->error().text, HasSubstr("it takes no snapshots"));
+  EXPECT_THAT((*result)->error().text, HasSubstr("rejected by the peer: it has index 90 already"));
+  EXPECT_THAT((*deaf)->error().text, HasSubstr("not accepting snapshots"));
 }
 
 TEST_F(PeerSnapshotTest, ASnapshotAboveTheLimitIsRefused) {
@@ -164,7 +164,8 @@ TEST_F(PeerSnapshotTest, ASnapshotAboveTheLimitIsRefused) {
   const auto two = start(std::move(to));
   const auto result = send(*one, 2, source(random_bytes(1001)));
   ASSERT_TRUE(until([&] { return result->has_value(); }));
-  EXPECT_THAT((*result)->error().text, HasSubstr("a snapshot of 1001 bytes, more than the 1000"));
+  EXPECT_THAT((*result)->error().text,
+              HasSubstr("snapshot of 1001 bytes exceeds the limit of 1000"));
 }
 
 TEST_F(PeerSnapshotTest, AFullDiskIsReportedAndGetsItsSpaceBack) {
@@ -174,7 +175,7 @@ TEST_F(PeerSnapshotTest, AFullDiskIsReportedAndGetsItsSpaceBack) {
   const auto two = start(receiving_options(2, store));
   const auto result = send(*one, 2, source(random_bytes(50'000)));
   ASSERT_TRUE(until([&] { return result->has_value(); }));
-  EXPECT_THAT((*result)->error().text, HasSubstr("can't be written: no space left"));
+  EXPECT_THAT((*result)->error().text, HasSubstr("could not write the snapshot: no space left"));
   // The receiver sends its reason before it gives up the sink.
   EXPECT_TRUE(until([&] { return store.aborted == 1 && store.sinks == 0; }));
 }
@@ -187,7 +188,7 @@ TEST_F(PeerSnapshotTest, ASourceThatCanNotBeReadEndsTheTransfer) {
   what->error = "bad sector";
   const auto result = send(*one, 2, what);
   ASSERT_TRUE(until([&] { return result->has_value(); }));
-  EXPECT_THAT((*result)->error().text, HasSubstr("can't be read: bad sector"));
+  EXPECT_THAT((*result)->error().text, HasSubstr("could not read the snapshot: bad sector"));
 }
 
 TEST_F(PeerSnapshotTest, LoadingMayTakeLongAndMayFail) {
@@ -210,7 +211,7 @@ TEST_F(PeerSnapshotTest, LoadingMayTakeLongAndMayFail) {
   EXPECT_EQ(one->transport.snapshots().at(0).phase, "installing");
   respond(std::unexpected("of an unknown format"));
   ASSERT_TRUE(until([&] { return result->has_value(); }));
-  EXPECT_EQ((*result)->error(), "the receiver says: of an unknown format");
+  EXPECT_EQ((*result)->error(), "the receiver reported: of an unknown format");
 }
 
 TEST_F(PeerSnapshotTest, AConnectionLostDuringLoadingFindsItsResultAgain) {
@@ -258,7 +259,7 @@ TEST_F(PeerSnapshotTest, OneSenderAtATimeAndItsCrashMakesRoomForTheNext) {
   ASSERT_TRUE(until([&] { return !store.waiting.empty(); }));
   const auto second = send(*three, 2, source(random_bytes(20'000, 2)));
   ASSERT_TRUE(until([&] { return second->has_value(); }));
-  EXPECT_THAT((*second)->error().text, HasSubstr("it is receiving a snapshot from node 1"));
+  EXPECT_THAT((*second)->error().text, HasSubstr("already receiving a snapshot from node 1"));
   one.reset();
   EXPECT_FALSE(first->has_value()) << "nothing is said after stop()";
   ASSERT_TRUE(until([&] { return store.aborted == 1; }));
@@ -325,7 +326,7 @@ TEST_F(PeerSnapshotTest, ANonMemberGetsNothingAndALeavingMemberNoMore) {
   ASSERT_TRUE(until([&] { return !store.waiting.empty(); }));
   one->transport.set_members(members({1, 3}), {.index = 5});
   ASSERT_TRUE(until([&] { return result->has_value(); }));
-  EXPECT_THAT((*result)->error().text, HasSubstr("node 2 is not a member any more"));
+  EXPECT_THAT((*result)->error().text, HasSubstr("node 2 is no longer a member"));
   ASSERT_TRUE(until([&] { return store.aborted == 1; }));
 }
 
@@ -451,7 +452,8 @@ TEST_F(FakeSenderTest, ConnectionsForSnapshotsAreBounded) {
     ASSERT_TRUE(until(crowd.back(), [&] { return !crowd.back().incoming.empty(); }));
   }
   EXPECT_EQ(frames_in(crowd[15].incoming).at(0).first, FrameType::kWelcome);
-  EXPECT_THAT(frames_in(crowd[16].incoming).at(0).second, HasSubstr("too many connections"));
+  EXPECT_THAT(frames_in(crowd[16].incoming).at(0).second,
+              HasSubstr("too many snapshot connections"));
 }
 
 TEST(RateLimiter, SpreadsBytesAndCatchesUpALittle) {

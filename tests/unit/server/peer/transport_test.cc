@@ -133,7 +133,7 @@ TEST_F(PeerTransportTest, AnOccupiedPortIsOneClearLine) {
   const auto started = one.transport.start();
   ASSERT_FALSE(started);
   EXPECT_THAT(started.error().text,
-              AllOf(HasSubstr("can't listen for peers on 127.0.0.1:"),
+              AllOf(HasSubstr("could not listen for peers on 127.0.0.1:"),
                     HasSubstr("address already in use"), HasSubstr("--peer_listen")));
 }
 
@@ -163,11 +163,12 @@ TEST_F(PeerTransportTest, ConnectsAgainAfterTheOtherSideRestarts) {
 TEST_F(PeerTransportTest, ANodeOfAnotherClusterIsRefusedAndToldSo) {
   const auto one = start(1);
   PeerOptions other = options(2);
-  other.cluster_id = "another";
+  other.shard_id = "another";
   const auto two = start(std::move(other));
   ASSERT_TRUE(until([&] { return two->status(1).last_error.code != PeerError::Code::kNone; }));
   EXPECT_THAT(two->status(1).last_error.message(),
-              AllOf(HasSubstr("it refuses us"), HasSubstr("belongs to cluster another")));
+              AllOf(HasSubstr("rejected by the peer"),
+                    HasSubstr("(shard ID another) belongs to a different cluster")));
   ASSERT_TRUE(until([&] { return one->status(2).last_error.code != PeerError::Code::kNone; }));
   EXPECT_FALSE(one->status(2).connected);
 }
@@ -187,7 +188,7 @@ TEST_F(PeerTransportTest, AnAddressThatLeadsToOurselvesIsRefused) {
   loop.members[1].peer_port = port(1);
   const auto one = start(std::move(loop));
   ASSERT_TRUE(until([&] { return one->status(2).last_error.code != PeerError::Code::kNone; }));
-  EXPECT_THAT(one->status(2).last_error.message(), HasSubstr("two nodes claim the id 1"));
+  EXPECT_THAT(one->status(2).last_error.message(), HasSubstr("two nodes are using node ID 1"));
 }
 
 TEST_F(PeerTransportTest, AWipedNodeIsRefusedByItsPeersAndStaysRefused) {
@@ -200,8 +201,8 @@ TEST_F(PeerTransportTest, AWipedNodeIsRefusedByItsPeersAndStaysRefused) {
   const auto again = start(std::move(wiped));
   ASSERT_TRUE(until([&] { return again->status(1).last_error.code != PeerError::Code::kNone; }));
   EXPECT_THAT(again->status(1).last_error.message(), HasSubstr("its data directory was replaced"));
-  ASSERT_TRUE(
-      until([&] { return one->status(2).last_error.message().starts_with("we refuse it"); }));
+  ASSERT_TRUE(until(
+      [&] { return one->status(2).last_error.message().starts_with("rejected by this node"); }));
   EXPECT_FALSE(one->status(2).connected);
 }
 
@@ -226,9 +227,8 @@ TEST_F(PeerTransportTest, AnUnknownVersionIsRefusedWithAReason) {
   const auto frames = frames_in(socket.incoming);
   ASSERT_EQ(frames.size(), 1u);
   EXPECT_EQ(frames[0].first, FrameType::kRefusal);
-  EXPECT_THAT(
-      frames[0].second,
-      HasSubstr("node 2 speaks versions 99 to 99 of the peer protocol, node 1 speaks 9 to 9"));
+  EXPECT_THAT(frames[0].second,
+              HasSubstr("node 2 supports versions 99 to 99, but node 1 supports 10 to 10"));
 }
 
 TEST_F(PeerTransportTest, StrangersAndGarbageCostOnlyTheirConnection) {
@@ -533,7 +533,7 @@ TEST_F(FakePeerTest, APeerThatAnswersNoPingIsGivenUpAndDialledAgain) {
   ASSERT_TRUE(until(mute, [&] {
     return mute.ended && one->status(2).last_error.code != PeerError::Code::kNone;
   }));
-  EXPECT_THAT(one->status(2).last_error.message(), HasSubstr("has not answered for"));
+  EXPECT_THAT(one->status(2).last_error.message(), HasSubstr("no response for"));
   Socket next = accept_and_answer(welcome_of(2));
   EXPECT_TRUE(until(next, [&] { return one->status(2).connected; }));
 }
@@ -544,7 +544,7 @@ TEST_F(FakePeerTest, APeerThatNeverAnswersTheHelloIsGivenUp) {
   ASSERT_TRUE(until(mute, [&] {
     return mute.ended && one->status(2).last_error.code != PeerError::Code::kNone;
   }));
-  EXPECT_THAT(one->status(2).last_error.message(), HasSubstr("no answer to the handshake in time"));
+  EXPECT_THAT(one->status(2).last_error.message(), HasSubstr("handshake timed out"));
 }
 
 TEST_F(FakePeerTest, WrongAnswersToTheHelloAreRefused) {
@@ -557,12 +557,12 @@ TEST_F(FakePeerTest, WrongAnswersToTheHelloAreRefused) {
     return [=](const IncomingHandshake&) { return text; };
   };
   const std::vector<std::pair<Answer, std::string>> cases = {
-      {welcome_of(3), "node 3 answered, not node 2"},
-      {refusal, "it refuses us: not today??[2J"},
-      {bytes(frame_bytes(FrameType::kWelcome, "I am node 2")), "somebody else answers"},
-      {bytes(pong), "out of place"},
+      {welcome_of(3), "reached node 3 instead of node 2"},
+      {refusal, "rejected by the peer: not today??[2J"},
+      {bytes(frame_bytes(FrameType::kWelcome, "I am node 2")), "the process at this address"},
+      {bytes(pong), "unexpected frame"},
       {bytes("+OK\r\n+OK\r\n+OK\r\n+OK\r\n+OK\r\n"), "unknown frame"},
-      {welcome_of(2, pong), "a pong that answers no ping"}};
+      {welcome_of(2, pong), "an unsolicited pong"}};
   for (const auto& [answer, reason] : cases) {
     Socket peer = accept_and_answer(answer);
     EXPECT_TRUE(until(peer, [&] {

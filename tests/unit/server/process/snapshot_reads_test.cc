@@ -42,7 +42,7 @@ TEST_F(SnapshotReadsTest, GivesTheBytesAskedForAndFewerAtTheEnd) {
   EXPECT_EQ(reads_.read(id, 8, 4, kNow), "89");
   EXPECT_EQ(reads_.read(id, 10, 4, kNow), "");
   EXPECT_EQ(reads_.read(id, 3, 0, kNow), "");
-  EXPECT_EQ(error(id, 11), "ERR the snapshot has 10 bytes, and none at offset 11");
+  EXPECT_EQ(error(id, 11), "ERR the snapshot is 10 bytes long, so offset 11 is out of range");
   EXPECT_THAT(error(id, UINT64_MAX), StartsWith("ERR "));
 }
 
@@ -53,7 +53,7 @@ TEST_F(SnapshotReadsTest, GivesNoMoreThanTheLimitAtATime) {
 
 TEST_F(SnapshotReadsTest, NamesASnapshotThatIsNotThere) {
   EXPECT_THAT(error({.term = 3, .index = 7}),
-              StartsWith("NOSNAPSHOT the snapshot of index 7 and term 3 is not there"));
+              StartsWith("NOSNAPSHOT no snapshot exists at index 7, term 3"));
   add(7, "0123456789");
   EXPECT_THAT(error({.term = 2, .index = 7}), StartsWith("NOSNAPSHOT "));
 }
@@ -82,7 +82,9 @@ TEST_F(SnapshotReadsTest, TheNumberOfOpenFilesIsLimited) {
     EXPECT_EQ(error(add(i, "more than one read")), "");
   }
   const SnapshotId more = add(99, "x");
-  EXPECT_THAT(error(more), StartsWith("TRYAGAIN 4 other snapshots"));
+  EXPECT_THAT(
+      error(more),
+      StartsWith("TRYAGAIN too many snapshots are being read from this node (the limit is 4)"));
   EXPECT_EQ(error({.term = 3, .index = 1}), "") << "one that is open goes on";
   EXPECT_EQ(error(more, 0, kNow + SnapshotReads::kIdleUs), "");
 }

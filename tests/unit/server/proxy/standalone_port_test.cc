@@ -127,7 +127,7 @@ TEST_F(ProxyTest, ANodeFindsOutWithoutClientsWhetherTheLeaderWouldTakeThem) {
   lead(1, 5);
   const auto error = [this] { return places_[2].single->proxy_error().message(); };
   places_[1].secrets = {std::string(32, 'x')};
-  ASSERT_TRUE(until([&] { return error().contains("no secret in common"); }));
+  ASSERT_TRUE(until([&] { return error().contains("the cluster secrets differ"); }));
   EXPECT_TRUE(places_[2].node->status(1).connected) << "the existing link shows nothing";
   places_[1].secrets = kSecrets;
   EXPECT_TRUE(until([&] { return error().empty(); }));

@@ -68,7 +68,7 @@ TEST_F(CrashMarkers, NameTheCommandDuringWhichAProcessCrashedWhateverTheCause) {
   EXPECT_EQ(crash->command, (CommandPosition{12, 3}));
   EXPECT_EQ(crash->times, 1u);
   EXPECT_THAT(describe(*crash, log, recovered),
-              HasSubstr("crashed while it applied command 3 of entry 12 (append)"));
+              HasSubstr("crashed while applying command 3 of entry 12 (append)"));
   EXPECT_FALSE(start()) << "the start before this one ended well";
 }
 
@@ -77,7 +77,7 @@ TEST_F(CrashMarkers, CountConsecutiveCrashesAtOneCommand) {
   const auto crash = start();
   EXPECT_EQ(crash->times, 3u);
   EXPECT_THAT(describe(*crash, log, recovered),
-              HasSubstr("CRASHED 3 TIMES WHILE IT APPLIED command 2 of entry 12 (SET)"));
+              HasSubstr("CRASHED 3 TIMES WHILE APPLYING command 2 of entry 12 (SET)"));
   EXPECT_THAT(describe(*crash, log, recovered), HasSubstr("--skip_command=12:2"));
   die_within({.index = 13, .ordinal = 2});
   EXPECT_EQ(start()->times, 1u);
@@ -91,13 +91,13 @@ TEST_F(CrashMarkers, OnlyACommandThatCrashedTheNodeIsSkipped) {
     return command_to_skip(wanted, {wanted}, *record, log, recovered, notice);
   };
   EXPECT_EQ(skipped({12, 3}), (CommandPosition{12, 3}));
-  EXPECT_THAT(notice, HasSubstr("waits in front of that command (append)"));
+  EXPECT_THAT(notice, HasSubstr("will pause before that command (append)"));
   EXPECT_EQ(skipped({12, 4}), std::nullopt);
-  EXPECT_THAT(notice, HasSubstr("has no such command"));
+  EXPECT_THAT(notice, HasSubstr("contains no such command"));
   EXPECT_EQ(skipped({12, 2}), std::nullopt);
-  EXPECT_THAT(notice, HasSubstr("never crashed in that command (SET)"));
+  EXPECT_THAT(notice, HasSubstr("(SET) has never crashed this node"));
   EXPECT_EQ(skipped({21, 1}), std::nullopt);
-  EXPECT_THAT(notice, HasSubstr("keep the flag"));
+  EXPECT_THAT(notice, HasSubstr("Keep the flag"));
   // Once the flag was accepted, each start skips the command, until a snapshot holds the result.
   die_within({.index = 13, .ordinal = 1});
   die_within({.index = 13, .ordinal = 1});
@@ -106,7 +106,7 @@ TEST_F(CrashMarkers, OnlyACommandThatCrashedTheNodeIsSkipped) {
   EXPECT_EQ(skipped({12, 3}), (CommandPosition{12, 3}));
   recovered.snapshot.index = 12;
   EXPECT_EQ(skipped({12, 3}), std::nullopt);
-  EXPECT_THAT(notice, HasSubstr("leave the flag out"));
+  EXPECT_THAT(notice, HasSubstr("remove the flag"));
 }
 
 TEST_F(CrashMarkers, TheOtherNamedCommandsOfTheEntryAreSkippedWithTheOneThatCrashedTheNode) {

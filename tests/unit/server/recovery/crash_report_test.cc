@@ -16,7 +16,8 @@ TEST(CrashReportDeathTest, NamesTheRunningCommandAndKeepsTheSignal) {
     const RunningCommand running("lpop");
     raise(SIGSEGV);
   };
-  EXPECT_EXIT(crash(), testing::KilledBySignal(SIGSEGV), "crashed in the command 'lpop'");
+  EXPECT_EXIT(crash(), testing::KilledBySignal(SIGSEGV),
+              "crashed while executing the command 'lpop'");
 }
 #endif
 

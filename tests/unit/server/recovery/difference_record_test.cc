@@ -82,7 +82,7 @@ TEST_F(DifferenceRecordTest, ADamagedFileIsAnErrorThatSaysWhatToDo) {
     put(text);
     const auto record = read_differences(folder);
     ASSERT_FALSE(record) << "byte " << at;
-    EXPECT_THAT(record.error().text, HasSubstr("add it with an empty directory"));
+    EXPECT_THAT(record.error().text, HasSubstr("add the node back with an empty data directory"));
     put(whole.substr(0, at));
     EXPECT_FALSE(read_differences(folder)) << "cut off at " << at;
   }

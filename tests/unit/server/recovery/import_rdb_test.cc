@@ -84,7 +84,7 @@ class ImportRdb : public testing::Test {
   ImportRdbOptions options_{.file = folder_ / "dump.rdb",
                             .data_dir = folder_ / "data",
                             .node_id = 4,
-                            .flags = {.listed = {kSelf}, .cluster_id = test::kCluster}};
+                            .flags = {.listed = {kSelf}, .shard_id = test::kCluster}};
 };
 
 TEST_F(ImportRdb, LibrariesOfFunctionsAreLoaded) {
@@ -98,7 +98,7 @@ TEST_F(ImportRdb, LibrariesOfFunctionsAreLoaded) {
     encoder.end_mark();
     write_file(test::with_checksum(test::packed(block)));
     if (code == kBroken) {
-      EXPECT_THAT(refusal(), ::testing::AllOf(HasSubstr("the library 'lib'"),
+      EXPECT_THAT(refusal(), ::testing::AllOf(HasSubstr("could not load library 'lib'"),
                                               HasSubstr("must be a function")));
     }
   }
@@ -151,9 +151,9 @@ TEST_F(ImportRdb, AFounderNeedsItsFileUntilItHasStoredIt) {
   write_dump({{"a", data::kNoExpiry}});
   found_with_another_node();
   write_dump({{"b", data::kNoExpiry}});
-  EXPECT_THAT(refusal(), HasSubstr("needs that file"));
+  EXPECT_THAT(refusal(), HasSubstr("must point to that file"));
   const std::string file = std::exchange(options_.file, "");
-  EXPECT_THAT(refusal(), HasSubstr("--import_rdb is missing"));
+  EXPECT_THAT(refusal(), HasSubstr("--import_rdb is not set"));
   options_.file = file;
   write_dump({{"a", data::kNoExpiry}});
   EXPECT_EQ(import_rdb(options_)->keys, 1u);
@@ -194,7 +194,7 @@ TEST_F(ImportRdb, AForgottenSettingIsIgnored) {
 TEST_F(ImportRdb, TheDirectoryOfAClusterThatBeganEmptyIsRefusedBeforeTheFileIsRead) {
   ASSERT_TRUE(storage::open_data_directory(options_.data_dir,
                                            *identity_at_start(new_identity(4), options_.flags)));
-  EXPECT_THAT(refusal(), AllOf(HasSubstr("fills only a fresh data directory"),
+  EXPECT_THAT(refusal(), AllOf(HasSubstr("requires an empty data directory"),
                                HasSubstr(options_.data_dir), HasSubstr(test::kCluster)));
 }
 
@@ -210,7 +210,7 @@ TEST_F(ImportRdb, ANodeThatHasVotedIsNotFresh) {
     const raft::DiskWrite* const batch[] = {&persist};
     ASSERT_TRUE((*log)->write(batch).has_value());
   }
-  EXPECT_THAT(refusal(), HasSubstr("was used or damaged"));
+  EXPECT_THAT(refusal(), HasSubstr("was modified or damaged"));
 }
 
 TEST_F(ImportRdb, ADirectoryThatWasMadeAndNeverUsedIsFresh) {
@@ -237,7 +237,7 @@ TEST_F(ImportRdb, ACrashAfterTheRecordNeedsNoFile) {
 
 TEST_F(ImportRdb, AKeyThatComesTwiceIsRefused) {
   write_dump({{"a", data::kNoExpiry}, {"a", data::kNoExpiry}});
-  EXPECT_THAT(refusal(), HasSubstr("the key 'a' comes twice"));
+  EXPECT_THAT(refusal(), HasSubstr("duplicate key 'a'"));
 }
 
 TEST_F(ImportRdb, AKeyBeyondTheLastDatabaseIsRefused) {
@@ -257,13 +257,13 @@ TEST_F(ImportRdb, ABadFileIsNamedAndNothingIsCreated) {
   write_file("nonsense");
   EXPECT_THAT(refusal(), HasSubstr("--import_rdb=" + options_.file));
   write_file(test::rdb_file(std::string("\x07\x05queue\x01") + '\0'));
-  EXPECT_THAT(refusal(), HasSubstr("key 'queue': RaftKV can't hold keys of the module"));
+  EXPECT_THAT(refusal(), HasSubstr("key 'queue': RaftKV cannot store keys from module"));
   std::string damaged = test::rdb_file("");
   damaged[10] ^= 1;
   write_file(damaged);
   EXPECT_NE(refusal(), "");
   options_.file = folder_.path();
-  EXPECT_THAT(refusal(), HasSubstr("it is no file"));
+  EXPECT_THAT(refusal(), HasSubstr("not a regular file"));
   EXPECT_FALSE(std::filesystem::exists(options_.data_dir));
 }
 

@@ -50,7 +50,7 @@ TEST_F(NewCluster, KeepsTheAddressesIfNoneAreGiven) {
 TEST_F(NewCluster, RefusesDataThatHaveDiverged) {
   ASSERT_TRUE(write_differences(options_.data_dir, {.discard = true, .count = 1, .last = "at 1"}));
   EXPECT_THAT(force_new_cluster(options_).error().text,
-              HasSubstr("differ from what the other nodes"));
+              HasSubstr("has diverged from the other nodes"));
 }
 
 }  // namespace

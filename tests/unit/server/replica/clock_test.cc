@@ -242,7 +242,8 @@ TEST_F(ClusterTime, AResetNeedsTheWordOfTheOperatorAndOfAQuorum) {
   EXPECT_THAT(call("RAFT.RESETCLOCK"), HasSubstr("back by 86400.0 s"));
   EXPECT_THAT(call("RAFT.RESETCLOCK yes"), StartsWith("-ERR syntax"));
   set_own_clock_ahead_ms(-kDayMs);
-  EXPECT_THAT(call("RAFT.RESETCLOCK CONFIRM"), StartsWith("-ERR no quorum"));
+  EXPECT_THAT(call("RAFT.RESETCLOCK CONFIRM"),
+              StartsWith("-ERR the leader's wall clock is out of sync"));
   EXPECT_EQ(node.replica().state().unix_epoch(), 0);
 }
 

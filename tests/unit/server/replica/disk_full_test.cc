@@ -19,7 +19,7 @@ TEST(DiskFull, WritesAreRefusedAndReadsContinue) {
   client.call("SET x 1");
   const raft::Index last = node.replica().consensus().last_index();
   node.fill_disk(true);
-  EXPECT_THAT(client.call("SET x 2"), StartsWith("-MISCONF the disk"));
+  EXPECT_THAT(client.call("SET x 2"), StartsWith("-MISCONF this node's disk"));
   EXPECT_THAT(client.call("DEL x"), StartsWith("-MISCONF"));
   EXPECT_EQ(client.call("GET x"), "$1\r\n1\r\n");
   EXPECT_EQ(node.replica().consensus().last_index(), last) << "a refused write entered the log";

@@ -166,7 +166,7 @@ TEST_F(Eviction, IsTheLeadersAlone) {
 
 TEST_F(Eviction, SavesAKeyThatHasLostItsTtlBefore) {
   client.call("SET k v");
-  EXPECT_THAT(client.call("RAFT.EVICT VOLATILE k"), StartsWith("-ERR the key is gone, or has no"));
+  EXPECT_THAT(client.call("RAFT.EVICT VOLATILE k"), StartsWith("-ERR the key no longer exists or"));
   client.call("EXPIRE k 1000");
   EXPECT_EQ(client.call("RAFT.EVICT VOLATILE k"), "+OK\r\n");
   EXPECT_EQ(client.call("RAFT.EVICT ANY k"), "-ERR syntax error\r\n");

@@ -214,7 +214,7 @@ TEST_F(InFlight, AStalledLeaderUndoesServesCommittedDataAndWritesAgainLater) {
   EXPECT_EQ(client.take(), "") << "no read waits for it, so it may still get its reply";
   ASSERT_TRUE(reader.send("GET k0"));
   test::run_for_ms(node, 50);
-  EXPECT_THAT(client.take(), StartsWith("-UNKNOWN no quorum"));
+  EXPECT_THAT(client.take(), StartsWith("-UNKNOWN this command was not persisted"));
   EXPECT_THAT(reader.take(), StartsWith("-CLUSTERDOWN "));
   ASSERT_TRUE(replica().is_leader());
   EXPECT_EQ(reader.call("GET k0"), "$3\r\nold\r\n");

@@ -24,7 +24,7 @@ TEST(LoadedPart, WithUnknownContentsIsRefused) {
        {ScriptTable::kName, LibraryTable::kName, SharedSettings::kName, UserTable::kName,
         BackupRecords::kName, ImportState::kName, ShardState::kName, OnceTable::kName}) {
     EXPECT_THAT(error_for_snapshot_part(name, "\x7f another format"),
-                testing::StartsWith("the snapshot's "))
+                testing::StartsWith("could not load the snapshot's "))
         << name;
   }
 }

@@ -72,7 +72,7 @@ TEST(Members, TheIdOfARemovedNodeIsRefusedAndAFreeOneIsNamed) {
   EXPECT_EQ(client.call("RAFT.MEMBERS REMOVE 4"), "+OK\r\n");
   EXPECT_EQ(client.call("RAFT.MEMBERS REMOVE 3"), "+OK\r\n");
   const std::string refusal = client.call(kAddFour);
-  EXPECT_THAT(refusal, StartsWith("-ERR the id 4 can't be used again"));
+  EXPECT_THAT(refusal, StartsWith("-ERR node ID 4 cannot be reused"));
   EXPECT_THAT(refusal, HasSubstr("such as 5"));
 }
 
@@ -96,7 +96,7 @@ TEST(Members, IdsDoNotRunOutAfterTheHighestOnesWereUsed) {
                        " 127.0.0.1:7004 127.0.0.1:17004 NOPROMOTE");
   };
   constexpr raft::NodeId kHighest = 1'000'000'000'000'000'000;
-  EXPECT_THAT(add(UINT64_MAX), StartsWith("-ERR the id 18446744073709551615 is too high"));
+  EXPECT_THAT(add(UINT64_MAX), StartsWith("-ERR node ID 18446744073709551615 is too high"));
   for (raft::NodeId id = kHighest - server::UsedIds::kListedMax; id <= kHighest; ++id) {
     ASSERT_EQ(add(id), "+OK\r\n");
     ASSERT_EQ(client.call("RAFT.MEMBERS REMOVE " + std::to_string(id)), "+OK\r\n");
@@ -116,7 +116,8 @@ TEST(Members, AChangeIsAnsweredWhenItIsCommittedAndOthersContinueMeanwhile) {
   EXPECT_EQ(node.replica().blocked_count(), 1U);
   EXPECT_EQ(other.call("PING"), "+PONG\r\n");
   // Only one change at a time is possible.
-  EXPECT_THAT(other.call("RAFT.MEMBERS REMOVE 3"), StartsWith("-TRYAGAIN another change"));
+  EXPECT_THAT(other.call("RAFT.MEMBERS REMOVE 3"),
+              StartsWith("-TRYAGAIN another membership change"));
   node.wake_followers();
   node.pass_ms(60);
   node.settle();
@@ -195,7 +196,7 @@ TEST(Members, RefusesWhatMakesNoSense) {
   EXPECT_THAT(refused("RAFT.MEMBERS ADD 3 127.0.0.1:7009 127.0.0.1:17009"),
               HasSubstr("node 3 (voter, clients 127.0.0.1:7003"));
   EXPECT_THAT(refused("RAFT.MEMBERS ADD 4 127.0.0.1:7003 127.0.0.1:17009"),
-              StartsWith("-ERR 127.0.0.1:7003 is an address of node 3"));
+              StartsWith("-ERR 127.0.0.1:7003 is already used by node 3"));
   EXPECT_THAT(refused("RAFT.MEMBERS ADD 4 127.0.0.1:7009 127.0.0.1:7009"), StartsWith("-ERR "));
   EXPECT_THAT(refused("RAFT.MEMBERS ADD 4 0.0.0.0:7009 127.0.0.1:17009"),
               HasSubstr("is not an address that other nodes can connect to"));
@@ -216,7 +217,7 @@ TEST(Members, TheLastVoterStays) {
   test::OneNode node;
   test::Client client(node);
   EXPECT_THAT(client.call("RAFT.MEMBERS REMOVE 1"), StartsWith("-ERR node 1 is the last voter"));
-  EXPECT_THAT(client.call("RAFT.TRANSFER"), StartsWith("-ERR there is no other voter"));
+  EXPECT_THAT(client.call("RAFT.TRANSFER"), StartsWith("-ERR no other voter"));
 }
 
 TEST(Members, ARemovalThatLeavesNoMajorityNeedsForce) {
@@ -229,8 +230,8 @@ TEST(Members, ARemovalThatLeavesNoMajorityNeedsForce) {
     node.settle();
   }
   EXPECT_THAT(client.call("RAFT.MEMBERS REMOVE 2"),
-              HasSubstr("the voters would be 1, 3, 4, 5, of whom 3 must answer, but nothing is "
-                        "heard from 4, 5"));
+              HasSubstr("removing node 2 would cause a loss of quorum: 3 of 4 voters must be "
+                        "reachable, but there is no response from nodes 4, 5"));
   EXPECT_EQ(client.call("RAFT.MEMBERS REMOVE 5"), "+OK\r\n");
   EXPECT_FALSE(client.send("RAFT.MEMBERS REMOVE 2 FORCE"));
   EXPECT_EQ(node.replica().members().status().joint, true);
@@ -245,7 +246,7 @@ TEST(Members, AddressesCanBeChanged) {
   EXPECT_EQ(client.call("RAFT.MEMBERS UPDATE 3 127.0.0.1:8003 127.0.0.1:18003"), "+OK\r\n");
   EXPECT_EQ(node.replica().members().status().index, index);
   EXPECT_THAT(client.call("RAFT.MEMBERS UPDATE 3 127.0.0.1:7002 127.0.0.1:18003"),
-              StartsWith("-ERR 127.0.0.1:7002 is an address of node 2"));
+              StartsWith("-ERR 127.0.0.1:7002 is already used by node 2"));
 }
 
 TEST(Members, AMoveThatTakesTheMajorityAwayNeedsForce) {
@@ -257,8 +258,8 @@ TEST(Members, AMoveThatTakesTheMajorityAwayNeedsForce) {
     node.settle();
   }
   const std::string move = "RAFT.MEMBERS UPDATE 2 127.0.0.1:8002 127.0.0.1:18002";
-  EXPECT_THAT(client.call(move), HasSubstr("until node 2 answers at that address, "
-                                           "because nothing is heard from 3"));
+  EXPECT_THAT(client.call(move), HasSubstr("until node 2 responds at the new address, "
+                                           "because there is no response from node 3"));
   EXPECT_EQ(node.replica().members().status().index, 0U);
   EXPECT_THAT(client.call(move + " PERHAPS"), StartsWith("-ERR syntax error"));
   EXPECT_EQ(client.call(move + " FORCE"), "+OK\r\n");
@@ -270,7 +271,7 @@ TEST(Members, OneOfTwoVotersMovesByForceAndTheOnlyOneFreely) {
   test::OneNode pair({}, 2);
   test::Client client(pair);
   EXPECT_THAT(client.call("RAFT.MEMBERS UPDATE 2 127.0.0.1:8002 127.0.0.1:18002"),
-              HasSubstr("because the others are not a majority"));
+              HasSubstr("because the other voters do not form a quorum"));
   test::OneNode single;
   test::Client there(single);
   EXPECT_EQ(there.call("RAFT.MEMBERS UPDATE 1 127.0.0.1:8001 127.0.0.1:18001"), "+OK\r\n");
@@ -295,8 +296,7 @@ TEST(Members, ANodeThatTheOthersRefuseTellsClientsWhatTheySay) {
   }
   EXPECT_EQ(client.call("SET a b"), "-CLUSTERDOWN no leader is known at the moment; try again\r\n");
   node.refusal = "node 2 says why: it refuses us: node 1 is not a member any more";
-  EXPECT_EQ(client.call("SET a b"),
-            "-CLUSTERDOWN no leader is known, and " + node.refusal + "\r\n");
+  EXPECT_EQ(client.call("SET a b"), "-CLUSTERDOWN no leader is known: " + node.refusal + "\r\n");
 }
 
 TEST(Members, NothingOfThisGoesIntoATransaction) {
@@ -311,9 +311,9 @@ TEST(Members, ANodeWithoutAGroupWaitsToBeAdded) {
   test::OneNode node(test::OneNode::Waiting{});
   test::Client client(node);
   EXPECT_EQ(node.replica().members().status().self, server::MembershipState::kWaiting);
-  EXPECT_THAT(client.call("SET a b"), StartsWith("-CLUSTERDOWN node 1 waits to be added"));
+  EXPECT_THAT(client.call("SET a b"), StartsWith("-CLUSTERDOWN node 1 is waiting to be added"));
   client.call("READONLY");
-  EXPECT_THAT(client.call("GET a"), StartsWith("-CLUSTERDOWN node 1 waits to be added"));
+  EXPECT_THAT(client.call("GET a"), StartsWith("-CLUSTERDOWN node 1 is waiting to be added"));
   for (int i = 0; i < 100; ++i) {
     node.pass_ms(50);
     node.settle();
@@ -391,7 +391,7 @@ TEST(Transfer, ThatNobodyTakesLeavesLeadershipHere) {
   ASSERT_TRUE(writer.may_resume_called());
   EXPECT_EQ(writer.call("SET a 1"), "+OK\r\n");
   EXPECT_TRUE(client.send("RAFT.TRANSFER 2"));
-  EXPECT_THAT(client.take(), StartsWith("-ERR leadership was not taken over"));
+  EXPECT_THAT(client.take(), StartsWith("-ERR could not transfer leadership: the target node"));
 }
 
 TEST(Transfer, AnElectionThatIsInProgressIsRedirectedToTheTarget) {

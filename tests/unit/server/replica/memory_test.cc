@@ -24,7 +24,7 @@ server::ReplicaOptions limited(uint64_t bytes) {
 }
 
 auto stopped_by_ceiling() {
-  return testing::AllOf(HasSubstr("OOM command not allowed"), HasSubstr("has changed nothing"));
+  return testing::AllOf(HasSubstr("OOM command not allowed"), HasSubstr("No changes were made"));
 }
 
 // M is 10 MB. So a write may leave 12.5 MB, and the ceiling is at 77 MB.
@@ -147,7 +147,7 @@ TEST_F(Memory, AnExecutedOnceIsAnsweredAgainWithoutFreeMemory) {
   EXPECT_EQ(client.call(once + " 1" + push), ":1\r\n");
   EXPECT_THAT(client.call(once + " 2" + push), StartsWith("-OOM"));
   node.fill_disk(true);
-  EXPECT_THAT(client.call(once + " 1" + push), HasSubstr("it may have been executed"));
+  EXPECT_THAT(client.call(once + " 1" + push), HasSubstr("may have been executed"));
 }
 
 TEST_F(Memory, AOnceWhoseScriptWasRefusedForMemoryRunsWhenItIsRetried) {
@@ -222,7 +222,7 @@ TEST_F(Memory, AnUndoneTransactionChoosesNoDatabaseForTheCommandsAfterIt) {
   }
   ASSERT_TRUE(client.send("SET b " + std::string(7'000'000, 'x')));
   ASSERT_TRUE(client.send("EXEC"));
-  EXPECT_THAT(client.call("SET k 1"), testing::EndsWith("is undone\r\n+OK\r\n"));
+  EXPECT_THAT(client.call("SET k 1"), testing::EndsWith("exceeded the limit\r\n+OK\r\n"));
   EXPECT_EQ(Client(node).call("GET k"), "$1\r\n1\r\n") << "in database 0";
 }
 

@@ -57,7 +57,8 @@ TEST_F(Overload, AScriptIsStoppedAndUndoneAtTheTimeLimit) {
   }
   node_.settle();
   EXPECT_EQ(passed_ms, 30'000);
-  EXPECT_THAT(client_.take(), HasSubstr("stopped after --main_thread_busy_ms=30000"));
+  EXPECT_THAT(client_.take(),
+              HasSubstr("blocked other clients for longer than --main_thread_busy_ms=30000"));
   EXPECT_EQ(test::Client(node_).call("GET k"), "$-1\r\n");
   EXPECT_EQ(replica_.consensus().term(), term);
 }

@@ -67,7 +67,7 @@ TEST_F(LoggedPatterns, AReadThatSteersAScriptIsNotReplayed) {
 TEST_F(LoggedPatterns, AReplayRefusesWhatWasTooMuchWorkForTheLeader) {
   client.call("JSON.ARRAPPEND k $ \"" + std::string(100'000, 'a') + '"');
   EXPECT_THAT(client.call(open_session() + "JSON.DEL k $[?@=~'x|a[ab]{999}[ab]{999}c']"),
-              HasSubstr("too many steps"));
+              HasSubstr("too expensive"));
   EXPECT_TRUE(agrees_despite("{999}", "{1,2}"));
 }
 

@@ -86,7 +86,7 @@ TEST_F(PoisonRecovery, ANodeAloneContinuesWithoutTheCommandAndWithAllOthers) {
   pass_s(3);
   EXPECT_EQ(get("a"), "$1\r\n1\r\n");
   for (const char* key : {"b", "c", "d"}) EXPECT_EQ(get(key), "$1\r\n1\r\n") << key;
-  EXPECT_THAT(node.skipping.back(), HasSubstr("all members skip command 2 of entry"));
+  EXPECT_THAT(node.skipping.back(), HasSubstr("all members agreed to skip command 2 of entry"));
   // The log begins after the entry, so that no node gets it again, and this one does not read it
   // again.
   EXPECT_GT(node.replica().consensus().first_index(), command.index);
@@ -206,8 +206,8 @@ TEST_F(PoisonRecoveryOfThree, ANodeSaysOnceThatAnotherWaitsForAnotherCommand) {
   for (int i = 0; i < 3; ++i) hear(2, Kind::kWaits);
   ASSERT_EQ(node.skipping.size(), 1u);
   EXPECT_THAT(node.skipping[0],
-              testing::ContainsRegex(
-                  "node 2 waits to skip [0-9]+:3, and this node waits to skip [0-9]+:2"));
+              testing::ContainsRegex("node 2 is waiting to skip command [0-9]+:3, but this node is "
+                                     "waiting to skip command [0-9]+:2"));
 }
 
 TEST_F(PoisonRecoveryOfThree, ANodeThatWaitsBeforeALaterEntryOffersItsData) {

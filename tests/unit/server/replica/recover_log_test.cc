@@ -65,12 +65,13 @@ class RecoverLog : public testing::Test {
   void expect_left_to_others(const Result<RecoveredLog>& recovered) {
     ASSERT_TRUE(recovered) << recovered.error();
     EXPECT_EQ(recovered->state.repair_until, last_);
-    EXPECT_THAT(recovered->notice, AllOf(HasSubstr("is damaged"), HasSubstr("can't lead")));
+    EXPECT_THAT(recovered->notice,
+                AllOf(HasSubstr("is damaged"), HasSubstr("cannot become the leader")));
   }
   void expect_kept(const Result<RecoveredLog>& recovered) {
     ASSERT_FALSE(recovered);
     EXPECT_THAT(recovered.error().text, AllOf(HasSubstr("is damaged"), HasSubstr("only voter"),
-                                              HasSubstr("nothing was changed")));
+                                              HasSubstr("Nothing was changed")));
     EXPECT_EQ(log_.synced_log().extent().last_index, last_);
     EXPECT_EQ(log_.synced_log().extent().repair_until, 0U);
   }
@@ -156,7 +157,8 @@ TEST_F(RecoverLog, TheOnlyVoterKeepsALogWhoseSnapshotIsMissing) {
   const auto start = find_start_point(
       log_, none, {.id = 1, .bootstrap = voters({1}), .noop_payload = {}}, recovered);
   ASSERT_FALSE(start);
-  EXPECT_THAT(start.error().text, AllOf(HasSubstr("whole file"), HasSubstr("only voter")));
+  EXPECT_THAT(start.error().text, AllOf(HasSubstr("all snapshot files are missing or damaged"),
+                                        HasSubstr("only voter")));
   EXPECT_EQ(log_.synced_log().extent().last_index, 2U);
 }
 

@@ -77,7 +77,8 @@ TEST(Admission, CommandErrorsComeBeforeNodeErrors) {
   node.settle();
   EXPECT_THAT(client.call("NOSUCH x"), StartsWith("-ERR unknown command"));
   EXPECT_THAT(client.call("GET"), StartsWith("-ERR wrong number of arguments"));
-  EXPECT_THAT(client.call("RAFT.ONCE 1 1 GET x"), StartsWith("-ERR RAFT.ONCE refuses 'get'"));
+  EXPECT_THAT(client.call("RAFT.ONCE 1 1 GET x"),
+              StartsWith("-ERR RAFT.ONCE cannot execute 'get'"));
   client.call("MULTI");
   EXPECT_EQ(client.call("RAFT.TRANSFER"), "-ERR Command not allowed inside a transaction\r\n");
   EXPECT_THAT(client.call("SET x 1"), StartsWith("-MOVED "));
@@ -125,7 +126,7 @@ TEST(Admission, ATransactionAsAWholeIsAsLargeAsACommandMayBe) {
   client.call("MULTI");
   EXPECT_EQ(client.call(set), "+QUEUED\r\n");
   EXPECT_EQ(client.call(set), "+QUEUED\r\n");
-  EXPECT_THAT(client.call(set), StartsWith("-ERR the command has 27"));
+  EXPECT_THAT(client.call(set), StartsWith("-ERR the command is 27"));
   EXPECT_THAT(client.call("EXEC"), StartsWith("-EXECABORT "));
   EXPECT_EQ(client.call(set), "+OK\r\n");
 }

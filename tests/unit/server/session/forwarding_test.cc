@@ -78,7 +78,7 @@ TEST(ForwardedChanges, TheLeaderLimitsTheirBytes) {
   server::ForwardedChanges(leader.replica(), leader.host()).advance();
   leader.settle();
   const auto is_refusal = [](const raft::Message& note) {
-    return std::get<raft::SideMessage>(note.body).bytes.contains("too many changes wait");
+    return std::get<raft::SideMessage>(note.body).bytes.contains("too many changes are pending");
   };
   EXPECT_EQ(std::ranges::count_if(leader.notes, is_refusal), 4);
 }

@@ -147,8 +147,9 @@ TEST_F(Functions, ThatAreStoppedLeaveNoTrace) {
   load("lib",
        "redis.register_function('f', function() redis.call('SET', 'k', 1) local s = 'x' while true "
        "do s = s .. s end end)");
-  EXPECT_THAT(call({"FCALL", "f", "0"}),
-              StartsWith("-ERR the script was stopped because it needs more than 64 MB"));
+  EXPECT_THAT(
+      call({"FCALL", "f", "0"}),
+      StartsWith("-ERR the script was stopped because it exceeded the memory limit of 64 MB"));
   EXPECT_EQ(call({"EXISTS", "k"}), ":0\r\n");
 }
 
@@ -188,10 +189,11 @@ TEST_F(Functions, HaveALimitForAllLibrariesTogether) {
     reply = load(name, simple(name) + filler);
   } while (reply.starts_with('$') && ++loaded < 100);
   EXPECT_EQ(loaded, 16);
-  EXPECT_THAT(reply, StartsWith("-ERR there may be 1000 libraries, and 16 MB of them"));
+  EXPECT_THAT(reply, StartsWith("-ERR at most 1000 function libraries can be loaded, with a total "
+                                "size of at most 16 MB"));
   EXPECT_THAT(load("l3", simple("l3") + filler), StartsWith("$"));
   EXPECT_THAT(load("large", simple("f") + std::string(1'100'000, ' ')),
-              HasSubstr("the library has"));
+              HasSubstr("the library is 1100057 bytes long"));
 }
 
 TEST_F(Functions, AreNotRestoredIfTheirLibrariesTogetherLoadTooSlowly) {
@@ -219,7 +221,7 @@ TEST_F(Functions, AreNotRestoredFromACorruptPayload) {
   std::string many;
   for (int i = 0; i < 100'000; ++i) many.append("\xf5\x00", 2);
   storage::append_footer(many);
-  EXPECT_THAT(call({"FUNCTION", "RESTORE", many}), HasSubstr("more than libraries may take"));
+  EXPECT_THAT(call({"FUNCTION", "RESTORE", many}), HasSubstr("number or total size of libraries"));
 }
 
 // A transaction can delete a thousand libraries, and all nodes do it in one turn.

@@ -58,7 +58,7 @@ TEST_F(ImportMode, ABatchIsExecutedOnceAndInOrder) {
 
 TEST_F(ImportMode, ATakeoverKeepsTheProgressAndLocksTheOldWriterOut) {
   apply(1, "INCR n");
-  EXPECT_THAT(client.call("RAFT.IMPORT BEGIN u old:6379"), HasSubstr("has begun already"));
+  EXPECT_THAT(client.call("RAFT.IMPORT BEGIN u old:6379"), HasSubstr("is already in progress"));
   EXPECT_EQ(client.call("RAFT.IMPORT BEGIN u old:6379 t"), "+OK\r\n");
   EXPECT_THAT(client.call("RAFT.IMPORT STATE"), HasSubstr("after\n1"));
   EXPECT_THAT(apply(2, "INCR n"), StartsWith("-NOIMPORT"));
@@ -71,7 +71,8 @@ TEST_F(ImportMode, ACommandThatFailsUndoesItsBatchAndIsNamed) {
   const auto before = state().digest();
   EXPECT_THAT(apply(1, "SET a 1\nJSON.SET cart 1"), HasSubstr("'JSON.SET' 'cart'"));
   EXPECT_THAT(apply(1, "SET a 1\nLPOP a"), HasSubstr("WRONGTYPE"));
-  EXPECT_THAT(apply(1, "SET a 1\nRAFT.IMPORT END t"), HasSubstr("only commands on keys"));
+  EXPECT_THAT(apply(1, "SET a 1\nRAFT.IMPORT END t"),
+              HasSubstr("only commands that operate on keys"));
   EXPECT_THAT(apply(1, "SET a 1\n*2"), HasSubstr("RESP"));
   EXPECT_EQ(state().digest(), before);
 }

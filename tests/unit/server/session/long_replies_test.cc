@@ -24,7 +24,7 @@ class LongReplies : public testing::Test {
 TEST_F(LongReplies, MayNotRepeatAValueForEver) {
   const std::string value(kMegabyte, 'x');
   client.call("HSET h f " + value);
-  constexpr const char* kRefusal = "-ERR the reply would have more than 32 MB of repeated";
+  constexpr const char* kRefusal = "-ERR reply would contain more than 32 MB of repeated";
   EXPECT_THAT(client.call("HRANDFIELD h -1000000 WITHVALUES"), StartsWith(kRefusal));
   std::string fields;
   for (int i = 0; i < 1000; ++i) fields += " f";
@@ -50,8 +50,8 @@ TEST_F(LongReplies, MayHaveAllThatAKeyHolds) {
 TEST_F(LongReplies, OfCommandDocsAndCommandInfoAreLimited) {
   std::string names;
   for (int i = 0; i < 10'001; ++i) names += " set";
-  EXPECT_THAT(client.call("COMMAND DOCS" + names), StartsWith("-ERR COMMAND describes 10000"));
-  EXPECT_THAT(client.call("COMMAND INFO" + names), StartsWith("-ERR COMMAND describes 10000"));
+  EXPECT_THAT(client.call("COMMAND DOCS" + names), StartsWith("-ERR too many command names"));
+  EXPECT_THAT(client.call("COMMAND INFO" + names), StartsWith("-ERR too many command names"));
 }
 
 TEST(LongRepliesOfATransaction, AreStoppedByTheMemoryCeiling) {

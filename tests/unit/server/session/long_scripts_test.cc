@@ -149,7 +149,8 @@ TEST_F(LongScripts, PublishInTheOrderOfTheirTransaction) {
 
 TEST_F(LongScripts, HaveNoDebugger) {
   EXPECT_EQ(call(client, {"SCRIPT", "DEBUG", "no"}), "+OK\r\n");
-  EXPECT_THAT(call(client, {"SCRIPT", "DEBUG", "YES"}), StartsWith("-ERR RaftKV has no debugger"));
+  EXPECT_THAT(call(client, {"SCRIPT", "DEBUG", "YES"}),
+              StartsWith("-ERR the script debugger is not supported"));
   EXPECT_THAT(call(client, {"SCRIPT", "DEBUG", "maybe"}), StartsWith("-ERR Use SCRIPT DEBUG"));
 }
 

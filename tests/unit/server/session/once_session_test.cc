@@ -101,7 +101,7 @@ TEST_F(OnceSession, ARetryAfterLostLeadershipIsExecutedOnce) {
 
 TEST_F(OnceSession, AnUnknownSessionIsNotMadeAndSaysWhatIsNotKnown) {
   const std::string error = client.call("RAFT.ONCE 12345 1 INCR k");
-  EXPECT_THAT(error, StartsWith("-NOSESSION session 12345 is not open"));
+  EXPECT_THAT(error, StartsWith("-NOSESSION session 12345 has expired"));
   EXPECT_THAT(error, HasSubstr("unknown"));
   EXPECT_THAT(client.call("RAFT.ONCE 12345 1 INCR k"), StartsWith("-NOSESSION "));
   EXPECT_EQ(client.call("GET k"), "$-1\r\n");
@@ -166,7 +166,8 @@ TEST_F(OnceSession, SessionsAreLimitedByTheLeaderThatOpensThem) {
   OneNode small(options);
   Client other(small);
   EXPECT_THAT(other.call("RAFT.SESSION OPEN TTL 5"), StartsWith(":"));
-  EXPECT_THAT(other.call("RAFT.SESSION OPEN"), StartsWith("-MAXSESSIONS 1 sessions are open"));
+  EXPECT_THAT(other.call("RAFT.SESSION OPEN"),
+              StartsWith("-MAXSESSIONS the number of open sessions (1)"));
   small.pass_ms(6'000);
   EXPECT_THAT(other.call("RAFT.SESSION OPEN"), StartsWith(":"));
 }
@@ -179,8 +180,8 @@ TEST_F(OnceSession, SessionsAreLimitedByTheirBytesToo) {
   EXPECT_THAT(other.call("RAFT.SESSION OPEN"), StartsWith(":"));
   EXPECT_THAT(other.call("RAFT.SESSION OPEN"), StartsWith(":"));
   EXPECT_THAT(other.call("RAFT.SESSION OPEN"),
-              StartsWith("-MAXSESSIONS the open sessions take 640 bytes, as many as "
-                         "--sessions_bytes_max allows"));
+              StartsWith("-MAXSESSIONS the memory used by open sessions (640 bytes) has reached "
+                         "--sessions_bytes_max"));
 }
 
 TEST_F(OnceSession, RepliesAreThoseOfTheSessionsProtocolTranslatedForTheCaller) {

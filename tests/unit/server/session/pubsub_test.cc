@@ -283,7 +283,8 @@ TEST(Subscribers, AndPublishersAreRefusedByANodeThatIsNotAMember) {
   Client client(node);
   for (const char* command :
        {"SUBSCRIBE c", "PSUBSCRIBE c", "SSUBSCRIBE c", "PUBLISH c m", "SPUBLISH c m"}) {
-    EXPECT_THAT(client.call(command), testing::StartsWith("-CLUSTERDOWN node 1 waits")) << command;
+    EXPECT_THAT(client.call(command), testing::StartsWith("-CLUSTERDOWN node 1 is waiting"))
+        << command;
   }
 }
 

@@ -182,7 +182,9 @@ TEST_F(ScriptsInTheLog, ThatAreStoppedLeaveNoTraceAndHoldUpNobody) {
   const std::string reply = eval(hungry);
   ASSERT_EQ(send(other, {"INCR", "n"}), server::Execution::kDone);
   node.settle();
-  EXPECT_THAT(reply, StartsWith("-ERR the script was stopped because it needs more than 64 MB"));
+  EXPECT_THAT(
+      reply,
+      StartsWith("-ERR the script was stopped because it exceeded the memory limit of 64 MB"));
   EXPECT_EQ(other.take(), ":1\r\n:2\r\n");
   EXPECT_EQ(call({"EXISTS", "k"}), ":0\r\n");
 
@@ -312,7 +314,7 @@ TEST_F(ScriptsInTheLog, DoNotPublishInASession) {
   const std::string opened = call({"RAFT.SESSION", "OPEN"});
   const std::string id = opened.substr(1, opened.size() - 3);
   EXPECT_THAT(call({"RAFT.ONCE", id, "1", "EVAL", "return redis.call('PUBLISH', 'c', 'm')", "0"}),
-              StartsWith("-ERR RAFT.ONCE can't tell whether a message was sent"));
+              StartsWith("-ERR a script cannot publish messages inside RAFT.ONCE"));
 }
 
 TEST_F(ScriptsInTheLog, AreExecutedOnceInASession) {

@@ -171,7 +171,7 @@ TEST(Session, ACommandThatIsTooLargeIsRefusedWithWhatToDo) {
   OneNode node(options);
   Client client(node);
   const std::string reply = client.call("SET x " + std::string(2000, 'v'));
-  EXPECT_TRUE(reply.starts_with("-ERR the command has ")) << reply;
+  EXPECT_TRUE(reply.starts_with("-ERR the command is ")) << reply;
   EXPECT_NE(reply.find("--max_entry_bytes=1000"), std::string::npos) << reply;
   EXPECT_EQ(client.call("GET x"), "$-1\r\n");
 }

@@ -219,7 +219,7 @@ TEST_F(Undo, LetsAStalledLeaderAnswerReadsFromCommittedData) {
   pass_ms(3000);
   EXPECT_EQ(client.take(), "") << "no read waits yet";
   EXPECT_THAT(reader.call("GET k"), StartsWith("-CLUSTERDOWN "));
-  EXPECT_THAT(client.take(), StartsWith("-UNKNOWN no quorum"));
+  EXPECT_THAT(client.take(), StartsWith("-UNKNOWN this command was not persisted"));
   EXPECT_EQ(reader.call("GET k"), "$1\r\n1\r\n");
   EXPECT_FALSE(other.send("INCR k"));
   release();

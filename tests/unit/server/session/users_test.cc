@@ -58,13 +58,14 @@ TEST_F(ReplicatedUsers, RulesAboutCommandsOfOtherServersAreKeptAndPermitNothing)
     EXPECT_THAT(client.call("ACL SETUSER u " + rule), HasSubstr("Unknown command")) << rule;
   }
   for (const std::string rule : {"db=0", "resetdbs"}) {
-    EXPECT_THAT(client.call("ACL SETUSER u " + rule), HasSubstr("can't be restricted")) << rule;
+    EXPECT_THAT(client.call("ACL SETUSER u " + rule), HasSubstr("databases is not supported"))
+        << rule;
   }
 }
 
 TEST_F(ReplicatedUsers, NoRuleEndsItsSelectorInAnAclFile) {
   for (const std::string rule : {"(~a))", "(&a))", "(+select|0))"}) {
-    EXPECT_THAT(client.call("ACL SETUSER u " + rule), HasSubstr("can't end with ')'")) << rule;
+    EXPECT_THAT(client.call("ACL SETUSER u " + rule), HasSubstr("cannot end with ')'")) << rule;
   }
   EXPECT_EQ(client.call("ACL SETUSER u ~a) (~(a[)])"), "+OK\r\n");
   EXPECT_TRUE(server::acl::survives_acl_file(*access().users().in_force().find("u")));
@@ -73,7 +74,7 @@ TEST_F(ReplicatedUsers, NoRuleEndsItsSelectorInAnAclFile) {
 TEST_F(ReplicatedUsers, AclSaveWritesNoFileThatCannotBeRead) {
   depose();
   follow_change("later", "9\non\n+command-of-a-later-release");
-  EXPECT_THAT(client.call("ACL SAVE"), HasSubstr("the user 'later' could not be read"));
+  EXPECT_THAT(client.call("ACL SAVE"), HasSubstr("user 'later' has rules that cannot"));
   EXPECT_FALSE(server::acl::survives_acl_file(server::acl::User("", 1)));
 }
 
@@ -162,9 +163,11 @@ TEST_F(ReplicatedUsers, RaftOnceIsJudgedByWhatItCarriesAndKeepsUsersApart) {
   client.call("SET secret value");
   EXPECT_EQ(client.call("RAFT.ONCE " + foreign + " 1 GETDEL secret"), "$5\r\nvalue\r\n");
   for (const char* carried : {" 1 GETDEL app:k", " 1 EVAL return(1) 0"}) {
-    EXPECT_THAT(other.call("RAFT.ONCE " + foreign + carried), StartsWith("-NOPERM another user"));
+    EXPECT_THAT(other.call("RAFT.ONCE " + foreign + carried),
+                StartsWith("-NOPERM this session belongs to another user"));
   }
-  EXPECT_THAT(other.call("RAFT.SESSION CLOSE " + foreign), StartsWith("-NOPERM another user"));
+  EXPECT_THAT(other.call("RAFT.SESSION CLOSE " + foreign),
+              StartsWith("-NOPERM this session belongs to another user"));
   const std::string reply = other.call("RAFT.SESSION OPEN");
   const std::string own = reply.substr(1, reply.size() - 3);
   EXPECT_THAT(other.call("RAFT.ONCE " + own + " 1 INCR secret"), StartsWith("-NOPERM No perm"));

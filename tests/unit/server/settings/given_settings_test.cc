@@ -75,18 +75,20 @@ TEST_F(GivenSettingsTest, HelpDescribesADefaultThatDependsOnOtherSettings) {
 
 TEST_F(GivenSettingsTest, WhatIsNotUnderstoodIsNamedWithItsLine) {
   EXPECT_EQ(error_in("\nmaxclient = 5\n"),
-            "2: there is no setting 'maxclient'; did you mean maxclients?");
-  EXPECT_EQ(error_in("maxclients 5"), "1: a setting is written as 'name = value'");
-  EXPECT_EQ(error_in("requirepass c2VjcmV0=="), "1: a setting is written as 'name = value'");
-  EXPECT_EQ(error_in("timeout=5\n#\ntimeout=6"), "3: timeout is already set in line 1");
-  EXPECT_EQ(error_in("timeout = soon"), "1: timeout = soon: give a number from 0 to 2147483647");
-  EXPECT_EQ(error_in("timeout = "), "1: timeout = : give a number from 0 to 2147483647");
-  EXPECT_THAT(error_in("max_entry_bytes = 64 apples"), HasSubstr("give bytes, such as"));
-  EXPECT_THAT(error_in("protected_mode = perhaps"), HasSubstr("give true or false"));
+            "2: unknown setting 'maxclient'; did you mean maxclients?");
+  EXPECT_EQ(error_in("maxclients 5"), "1: invalid syntax: expected 'name = value'");
+  EXPECT_EQ(error_in("requirepass c2VjcmV0=="), "1: invalid syntax: expected 'name = value'");
+  EXPECT_EQ(error_in("timeout=5\n#\ntimeout=6"), "3: timeout is already set on line 1");
+  EXPECT_EQ(error_in("timeout = soon"),
+            "1: timeout = soon: expected an integer from 0 to 2147483647");
+  EXPECT_EQ(error_in("timeout = "), "1: timeout = : expected an integer from 0 to 2147483647");
+  EXPECT_THAT(error_in("max_entry_bytes = 64 apples"),
+              HasSubstr("expected a size in bytes, such as"));
+  EXPECT_THAT(error_in("protected_mode = perhaps"), HasSubstr("expected true or false"));
   // A flag that is only for one start, a flag of a library, and the flag that names this file.
-  EXPECT_THAT(error_in("force_new_cluster = true"), HasSubstr("there is no setting"));
-  EXPECT_THAT(error_in("v = 1"), HasSubstr("there is no setting"));
-  EXPECT_THAT(error_in("config = other"), HasSubstr("there is no setting"));
+  EXPECT_THAT(error_in("force_new_cluster = true"), HasSubstr("unknown setting"));
+  EXPECT_THAT(error_in("v = 1"), HasSubstr("unknown setting"));
+  EXPECT_THAT(error_in("config = other"), HasSubstr("unknown setting"));
   EXPECT_EQ(error_of({"--config=/no/such/file"}),
             "--config=/no/such/file: No such file or directory");
   EXPECT_EQ(error_of({"--config=/"}), "--config=/: Is a directory");
@@ -98,8 +100,9 @@ TEST_F(GivenSettingsTest, APasswordMayStandInTheFileAndIsNeverShown) {
   EXPECT_EQ(config->requirepass, "hunter#2");
   const SettingSpec& spec = *find_setting("requirepass");
   EXPECT_EQ(setting_text(spec, current_value(spec, *config)), "(not shown)");
-  EXPECT_THAT(error_of({"--requirepass=hunter2"}), HasSubstr("all users of this machine can see"));
-  EXPECT_THAT(error_in("requirepass = 'hunter2'"), HasSubstr("without blanks and quotes"));
+  EXPECT_THAT(error_of({"--requirepass=hunter2"}),
+              HasSubstr("visible to all users of this machine"));
+  EXPECT_THAT(error_in("requirepass = 'hunter2'"), HasSubstr("must not contain spaces or quotes"));
   for (const std::string& error :
        {error_of({"--requirepass=hunter2"}), error_in("requirepass = \"hunter2\""),
         error_in("requirepass = hunter2 hunter2")}) {
@@ -108,13 +111,16 @@ TEST_F(GivenSettingsTest, APasswordMayStandInTheFileAndIsNeverShown) {
 }
 
 TEST_F(GivenSettingsTest, AWrongCommandLineGetsASuggestion) {
-  EXPECT_EQ(error_of({"--port=7001"}),
-            "there is no flag --port; did you mean listen, with host:port?");
+  EXPECT_EQ(error_of({"--port=7001"}), "unknown flag --port; did you mean listen (host:port)?");
   EXPECT_THAT(error_of({"--max_client=5"}), EndsWith("did you mean maxclients?"));
   EXPECT_THAT(error_of({"--flagfile=x"}), HasSubstr("did you mean config"));
-  EXPECT_EQ(error_of({"--zzzzzz"}), "there is no flag --zzzzzz");
-  EXPECT_EQ(error_of({"--timeout"}), "--timeout needs a value");
-  EXPECT_EQ(error_of({"--timeout=x"}), "--timeout=x: give a number from 0 to 2147483647");
+  EXPECT_THAT(error_of({"--cluster_id=x"}), EndsWith("did you mean shard_id?"));
+  EXPECT_THAT(error_of({"--cluster-enabled=yes"}), HasSubstr("it is not needed"));
+  EXPECT_THAT(error_of({"--appendonly", "yes"}), HasSubstr("it is not needed"));
+  EXPECT_THAT(error_of({"redis.conf"}), HasSubstr("--config=FILE"));
+  EXPECT_EQ(error_of({"--zzzzzz"}), "unknown flag --zzzzzz");
+  EXPECT_EQ(error_of({"--timeout"}), "--timeout requires a value");
+  EXPECT_EQ(error_of({"--timeout=x"}), "--timeout=x: expected an integer from 0 to 2147483647");
   EXPECT_THAT(error_of({"7001"}), StartsWith("unexpected argument '7001'"));
   const auto given = GivenSettings::read(
       {"--noprotected_mode", "-timeout=3", "--timeout", "4", "--join", "--logtostderr"});

@@ -56,8 +56,8 @@ TEST(SettingTable, AValueComesBackAsItWasGiven) {
 }
 
 TEST(SettingTable, WhatIsOutOfRangeGetsAnErrorWithTheLimits) {
-  EXPECT_EQ(config_of({"--append_bytes=1KiB"}).error().text,
-            "--append_bytes=1KiB is out of range; give a value from 4KiB to 64MiB");
+  EXPECT_EQ(config_of({"--session_reply_bytes=1"}).error().text,
+            "--session_reply_bytes=1 is out of range; specify a value from 1KiB to 64MiB");
   EXPECT_THAT(config_of({"--snapshot_rate_bytes=1000"}).error().text, HasSubstr("GiB, or 0"));
   EXPECT_TRUE(config_of({"--snapshot_rate_bytes=0"}));
   EXPECT_THAT(config_of({"--read_mode=psychic"}).error().text,
@@ -73,7 +73,7 @@ TEST(SettingTable, ALeaseIsNoLongerThanTheElectionTimeout) {
 
 TEST(SettingTable, ANegativeNumberGetsAnErrorWithTheLimits) {
   EXPECT_EQ(config_of({"--timeout=-1"}).error().text,
-            "--timeout=-1: give a number from 0 to 2147483647");
+            "--timeout=-1: expected an integer from 0 to 2147483647");
 }
 
 TEST(SettingTable, ThePageHasTheNamesInConfigAndTheSettingsOfTheCluster) {
@@ -83,10 +83,15 @@ TEST(SettingTable, ThePageHasTheNamesInConfigAndTheSettingsOfTheCluster) {
 }
 
 TEST(SettingTable, SettingsThatContradictEachOtherAreRefused) {
-  EXPECT_THAT(config_of({"--heartbeat_ms=200"}).error().text, HasSubstr("from 600 on"));
+  EXPECT_THAT(config_of({"--heartbeat_ms=200"}).error().text, HasSubstr("to at least 600"));
   EXPECT_TRUE(config_of({"--heartbeat_ms=200", "--election_timeout_ms=600"}));
-  EXPECT_THAT(config_of({"--client_output_soft_bytes=1GiB"}).error().text,
-              HasSubstr("--client_output_hard_bytes=268435456 is less"));
+  EXPECT_THAT(config_of({"--tls=allow"}).error().text, HasSubstr("--tls_cert_file"));
+}
+
+TEST(SettingTable, AClusterNameLeavesRoomForTheShardNumber) {
+  const size_t longest = kClusterNameBytesMax - std::string_view("/32").size();
+  EXPECT_TRUE(config_of({"--cluster_name=" + std::string(longest, 'n')}));
+  EXPECT_FALSE(config_of({"--cluster_name=" + std::string(longest + 1, 'n')}));
 }
 
 TEST(SettingTable, PercentilesAreAFewNumbersUpToAHundred) {

@@ -53,7 +53,7 @@ TEST_F(SettingsFileTest, AValueThatWouldBeReadAsAnotherIsNotWritten) {
        std::vector<std::string>{"a\nnonsense", "a #b", " a", std::string(1 << 20, 'a')}) {
     const auto written = rewrite_settings_file(path_, {{"tls_cert_file", value}});
     ASSERT_FALSE(written);
-    EXPECT_TRUE(written.error().text.contains("can't hold the value of tls_cert_file"));
+    EXPECT_TRUE(written.error().text.contains("cannot save the value of tls_cert_file"));
   }
 }
 

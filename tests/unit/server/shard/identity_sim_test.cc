@@ -67,7 +67,7 @@ class IdentityWorld final : public Clusters {
 
   // The newest entry that any attached group has for each number.
   Topology listing() {
-    Topology known{.deployment = "one"};
+    Topology known{.cluster_id = "one"};
     for (Shard* group : groups) {
       if (is_attached(*group)) known.merge({.shards = group->record().topology.shards});
     }
@@ -187,7 +187,7 @@ class IdentityWorld final : public Clusters {
     Shard& target = any_group_that(
         [&](Shard& group) { return is_attached(group) && group.number != source.number; });
     const SlotSet slots({first, static_cast<uint16_t>(first + kBlock - 1)});
-    const std::string epoch = ask(source, "RAFT.SHARD MIGRATE " + slots.text());
+    const std::string epoch = ask(source, "RAFT.SHARD FENCE " + slots.text());
     if (!epoch.starts_with(':')) return;
     call(target.client, {"RAFT.SHARD", "LEARN", source.record().topology.encode()});
     if (call(target.client, {"RAFT.SHARD", "IMPORT", "token" + digits(epoch), slots.text(),
@@ -246,8 +246,7 @@ class IdentityWorld final : public Clusters {
     check_settled();
   }
 
-  // Old groups that hear each other, and no shard of the present, go on as a deployment of their
-  // own.
+  // Old groups that hear each other, and no shard of the present, go on as a cluster of their own.
   static bool lists_only_replaced_groups(Shard& group, const Topology& known) {
     return std::ranges::none_of(group.record().topology.shards, [&known](const auto& entry) {
       return known.is_live(entry.first) && known.find(entry.first)->grant == entry.second.grant;

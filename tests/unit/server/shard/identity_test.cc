@@ -32,7 +32,7 @@ class Identity : public Shards {
   }
 };
 
-TEST_F(Identity, AReplacedGroupStopsAlthoughItHasTheSameClusterId) {
+TEST_F(Identity, AReplacedGroupStopsAlthoughItHasTheSameShardId) {
   Shard& copy = restore(t);
   lose(t);
   replace(copy, {&s, &u});
@@ -84,7 +84,8 @@ TEST_F(Identity, AShardIsNotRemovedWhileItsLastHandoffHasNotReachedTheTarget) {
   list_group(revoked, 3, {.nodes = u.info().nodes}, 7);
   ASSERT_EQ(grant(s, revoked), kOk);
   run_ms(600);
-  EXPECT_THAT(grant(t, revoked), StartsWith("-ERR shard 3 owns slots"));
+  EXPECT_THAT(grant(t, revoked),
+              StartsWith("-ERR shard 3 cannot be removed because it owns slots"));
   replace(restore(u), {&s, &t});
   EXPECT_TRUE(t.serves_b());
 }
@@ -119,12 +120,12 @@ TEST_F(Identity, OfTwoOperatorsOnlyOneGetsTheGrant) {
   lose(t);
   const Topology before = s.record().topology;
   ASSERT_EQ(grant(s, offer(first, before)), kOk);
-  EXPECT_THAT(grant(s, offer(second, before)), HasSubstr("meanwhile"));
+  EXPECT_THAT(grant(s, offer(second, before)), HasSubstr("in the meantime"));
 }
 
 TEST_F(Identity, ARestoredGroupCannotUseTheGrantInItsData) {
   Shard& copy = restore(t);
-  EXPECT_THAT(join(copy, t.record().topology), HasSubstr("has been used already"));
+  EXPECT_THAT(join(copy, t.record().topology), HasSubstr("has already been used"));
 }
 
 TEST_F(Identity, AGroupThatGrantsItselfANumberIsIgnored) {
@@ -166,7 +167,7 @@ TEST_F(Identity, AGroupWhoseShardsWereAllReplacedStopsOnlyWhileItIsToldSo) {
   delay(u, t);
   come_back(t);
   run_ms(kSilenceMs, 50);
-  EXPECT_THAT(ask(t, "SET {a}k 1"), HasSubstr("reports that it was replaced"));
+  EXPECT_THAT(ask(t, "SET {a}k 1"), HasSubstr("reports that this shard was replaced"));
   isolate(t);
   run_ms(kSilenceMs, 50);
   EXPECT_EQ(t.phase(), ShardPhase::kServing);
@@ -250,7 +251,8 @@ TEST_F(Identity, AnEmptyClusterAtTheAddressesOfShard1ServesNothing) {
   Shard empty(1, 0);
   groups.push_back(&empty);
   run_ms(600);
-  EXPECT_THAT(ask(empty, "SET {b}k 1"), StartsWith("-CLUSTERDOWN other shards expect"));
+  EXPECT_THAT(ask(empty, "SET {b}k 1"),
+              StartsWith("-CLUSTERDOWN another cluster has this node's address"));
   run_ms(kSilenceMs, 50);
   replace(empty, {&t, &u});
   EXPECT_EQ(ask(empty, "SET {b}k 1"), kOk);
@@ -271,11 +273,11 @@ TEST_F(Identity, AnUpgradeNeedsAllShardsAndEndsAtShard1) {
   report(t, now, now + 1);
   EXPECT_THAT(obstacle(t), HasSubstr("shard 3 has not reported"));
   report(u, now, now);
-  EXPECT_THAT(obstacle(t), HasSubstr("upgrade all nodes of all shards first"));
-  EXPECT_THAT(ask(u, "RAFT.UPGRADE FINISH"), HasSubstr("upgrade all nodes of all shards first"));
+  EXPECT_THAT(obstacle(t), HasSubstr("upgrade all nodes in every shard first"));
+  EXPECT_THAT(ask(u, "RAFT.UPGRADE FINISH"), HasSubstr("upgrade all nodes in every shard first"));
   report(u, now, now + 1);
   EXPECT_EQ(obstacle(t), "");
-  EXPECT_THAT(obstacle(s), HasSubstr("shard 1 finishes last"));
+  EXPECT_THAT(obstacle(s), HasSubstr("shard 1 must be the last shard to finish"));
   report(t, now + 1, now + 1);
   report(u, now + 1, now + 1);
   EXPECT_EQ(obstacle(s), "");

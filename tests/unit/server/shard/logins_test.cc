@@ -41,7 +41,8 @@ class Logins : public LoginsBeforeJoin {
   }
   void revoke_while_t_is_cut_off(const std::string& rules = "resetpass >new") {
     isolate(t);
-    ASSERT_THAT(ask(s, "ACL SETUSER admin " + rules), StartsWith("-UNKNOWN the change is made"));
+    ASSERT_THAT(ask(s, "ACL SETUSER admin " + rules),
+                StartsWith("-UNKNOWN the change was committed"));
     drop();
   }
   void catch_up() {
@@ -95,7 +96,7 @@ TEST_F(Logins, ARevokedPasswordDoesNotBringItselfBack) {
   const Words change = split("ACL SETUSER admin >old");
   ASSERT_FALSE(send(t.client, change));
   catch_up();
-  EXPECT_THAT(resume(t.client, change), StartsWith("-NOPERM the login"));
+  EXPECT_THAT(resume(t.client, change), StartsWith("-NOPERM this connection's credentials"));
   EXPECT_THAT(ask(s, "AUTH admin old"), StartsWith("-WRONGPASS"));
 }
 
@@ -110,10 +111,11 @@ TEST_F(Logins, ARevokedPasswordChangesNoSlotAndNoShard) {
   list_group(without_third, 3, {.left = true, .nodes = u.info().nodes}, 1);
   for (const Words& change :
        {Words{"RAFT.SHARD", "LEARN", forged.encode()},
-        Words{"RAFT.SHARD", "GRANT", without_third.encode()}, split("RAFT.SHARD MIGRATE 9000"),
+        Words{"RAFT.SHARD", "GRANT", without_third.encode()}, split("RAFT.SHARD FENCE 9000"),
         split("RAFT.SHARD IMPORT x 1 1"), split("RAFT.SHARD LEAVE"),
         split("RAFT.SHARD HANDOFF 9000 1 3 103 id 0"), split("RAFT.SHARD PAUSE 10")}) {
-    EXPECT_THAT(call(t.client, change), StartsWith("-CLUSTERDOWN shard 1 has not confirmed"))
+    EXPECT_THAT(call(t.client, change), StartsWith("-CLUSTERDOWN could not change shards or slot "
+                                                   "assignments because shard 1 has not confirmed"))
         << change[1];
   }
   Topology hijacked = before;
@@ -173,11 +175,11 @@ TEST_F(LoginsBeforeJoin, AClientWithoutThePasswordIsClosedWhenItsClusterJoins) {
   ASSERT_EQ(ask(s, "ACL SETUSER default >secret"), kOk);
   Connection at_waiting(t);
   Connection at_single(u);
-  u.state().shard().set_identity(1, u.info().cluster_id);
+  u.state().shard().set_identity(1, u.info().shard_id);
   for (Connection* stranger : {&at_waiting, &at_single})
     ASSERT_EQ(ask(stranger->client, "AUTH default guess"), kOk);
   ASSERT_TRUE(is_confirmed(u));
-  u.state().shard().set_identity(3, u.info().cluster_id);
+  u.state().shard().set_identity(3, u.info().shard_id);
   create();
   EXPECT_TRUE(at_waiting.closed);
   EXPECT_TRUE(at_single.closed);

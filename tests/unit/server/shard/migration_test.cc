@@ -8,9 +8,9 @@ using Handoff = Shards;
 using SlotImport = Shards;
 using MovingClients = Shards;
 using MovingTtls = Shards;
-using Trim = Shards;
+using Cleanup = Shards;
 
-constexpr char kFeedHasWrites[] = "-TRYAGAIN the change feed has writes";
+constexpr char kFeedHasWrites[] = "-TRYAGAIN the replication stream has ended, or there have been";
 
 // --- the handoff ---------------------------------------------------------------------------------
 
@@ -47,7 +47,7 @@ TEST_F(Handoff, DoesNotLeaveItsShardBeforeItIsCommitted) {
   EXPECT_TRUE(t.serves_b());
 }
 
-TEST_F(Handoff, IsUndoneWithItsTrimIfItsLeaderIsDeposed) {
+TEST_F(Handoff, IsUndoneWithItsCleanupIfItsLeaderIsDeposed) {
   ask(s, "SET {b}k 1");
   Move moving(*this, s, t);
   moving.copy("final");
@@ -102,14 +102,14 @@ TEST_F(Handoff, IsRefusedAfterAnAbortOfOneOfItsSlots) {
   ask(s, "SET {b}k 1");
   Move moving(*this, s, t);
   moving.copy("final");
-  ask(s, "RAFT.SHARD MIGRATE 3999");
+  ask(s, "RAFT.SHARD FENCE 3999");
   EXPECT_EQ(t.keys(), 0u);
   moving.feed->take();  // the abort has an offset, too
   EXPECT_THAT(moving.hand_off(), StartsWith("-STALEEPOCH"));
   EXPECT_EQ(ask(s, "GET {b}k"), bulk("1"));
 }
 
-TEST_F(Handoff, EndsTheFeedBeforeTheTrimDeletesKeys) {
+TEST_F(Handoff, EndsTheFeedBeforeTheCleanupDeletesKeys) {
   ask(s, "SET {b}k 1");
   Move moving(*this, s, t);
   isolate(t);
@@ -122,14 +122,15 @@ TEST_F(Handoff, EndsTheFeedBeforeTheTrimDeletesKeys) {
 }
 
 TEST_F(Handoff, GivesOnlyOwnSlotsAndOnlyToAnotherShardThatHasNotLeft) {
-  EXPECT_THAT(ask(s, "RAFT.SHARD MIGRATE 8000-8200"), StartsWith("-ERR shard 1 does not own"));
+  EXPECT_THAT(ask(s, "RAFT.SHARD FENCE 8000-8200"), StartsWith("-ERR shard 1 does not own"));
   ASSERT_EQ(ask(u, "RAFT.SHARD LEAVE"), kOk);
   for (const std::string target : {"1", "3", "9"}) {
     Move moving(*this, s, t);
     moving.copy("final");
     Words handoff = moving.handoff();
     handoff[4] = target;
-    EXPECT_THAT(call(moving.source, handoff), StartsWith("-ERR shard " + target + " is not"));
+    EXPECT_THAT(call(moving.source, handoff),
+                StartsWith("-ERR target shard " + target + " must be"));
     EXPECT_TRUE(s.serves_b());
   }
 }
@@ -238,23 +239,24 @@ TEST_F(Handoff, OppositeMigrationsPauseNoShard) {
   Move there(*this, s, t);
   Move back(*this, t, s, "15495");
   for (Move* moving : {&there, &back}) {
-    EXPECT_THAT(ask(moving->source, "RAFT.SHARD PAUSE 100"), HasSubstr("while it imports"));
-    EXPECT_THAT(moving->hand_off(), HasSubstr("while it imports"));
+    EXPECT_THAT(ask(moving->source, "RAFT.SHARD PAUSE 100"),
+                HasSubstr("while an import is in progress"));
+    EXPECT_THAT(moving->hand_off(), HasSubstr("while an import is in progress"));
   }
-  ask(t, "RAFT.SHARD MIGRATE 15495");
+  ask(t, "RAFT.SHARD FENCE 15495");
   there.finish();
 }
 
 // --- the import ----------------------------------------------------------------------------------
 
 TEST_F(SlotImport, BeginsOnlyAtTheCurrentEpochAndOneAtATime) {
-  ask(s, "RAFT.SHARD MIGRATE 0-99");
-  ASSERT_EQ(ask(s, "RAFT.SHARD MIGRATE 50-199"), ":3\r\n");
+  ask(s, "RAFT.SHARD FENCE 0-99");
+  ASSERT_EQ(ask(s, "RAFT.SHARD FENCE 50-199"), ":3\r\n");
   for (const char* stale : {"0-99 2", "0-199 3", "50-199 4", "9000 1"})
     EXPECT_THAT(ask(t, std::string("RAFT.SHARD IMPORT x ") + stale), StartsWith("-STALEEPOCH"));
   EXPECT_EQ(ask(t, "RAFT.SHARD IMPORT x 50-199 3"), kOk);
   EXPECT_EQ(ask(t, "RAFT.SHARD IMPORT x 50-199 3"), kOk);
-  EXPECT_THAT(ask(t, "RAFT.SHARD IMPORT y 0-49 2"), HasSubstr("importing from shard-1 already"));
+  EXPECT_THAT(ask(t, "RAFT.SHARD IMPORT y 0-49 2"), HasSubstr("already importing from shard-1"));
 }
 
 TEST_F(SlotImport, TakesOnlyKeysOfItsSlots) {
@@ -273,7 +275,7 @@ TEST_F(SlotImport, IsNotEndedOrTakenOverByOtherCommands) {
   moving.copy();
   EXPECT_THAT(ask(t, "RAFT.IMPORT END " + moving.token), HasSubstr("shards abort"));
   EXPECT_THAT(ask(t, "RAFT.IMPORT BEGIN x old:1 " + moving.token), HasSubstr("shards abort"));
-  ask(s, "RAFT.SHARD MIGRATE 0");
+  ask(s, "RAFT.SHARD FENCE 0");
   fail_over(t);
   moving.finish();
   EXPECT_EQ(ask(t, "GET {b}k"), bulk("1"));
@@ -366,14 +368,15 @@ TEST_F(SlotImport, WithoutAMoverItEndsByItself) {
   EXPECT_EQ(ask(s, "GET {b}k"), bulk("1"));
 }
 
-// --- the trim ------------------------------------------------------------------------------------
+// --- the cleanup
+// ------------------------------------------------------------------------------------
 
-TEST_F(Trim, LeftoversOfAnAttemptDoNotBringADeletedKeyBack) {
+TEST_F(Cleanup, LeftoversOfAnAttemptDoNotBringADeletedKeyBack) {
   ask(s, "SET {b}k 1");
   Move(*this, s, t).copy();
   ask(s, "DEL {b}k");
-  t.node.replica().pause().hold_writes(UINT64_MAX);  // and so the trim
-  const std::string epoch = digits(ask(s, "RAFT.SHARD MIGRATE 3000-3999"));
+  t.node.replica().pause().hold_writes(UINT64_MAX);  // and so the cleanup
+  const std::string epoch = digits(ask(s, "RAFT.SHARD FENCE 3000-3999"));
   ASSERT_EQ(t.keys(), 1u);
   ASSERT_THAT(ask(t, "RAFT.SHARD IMPORT x 3000-3999 " + epoch), StartsWith("-TRYAGAIN"));
   t.node.replica().pause().end();
@@ -381,7 +384,7 @@ TEST_F(Trim, LeftoversOfAnAttemptDoNotBringADeletedKeyBack) {
   EXPECT_EQ(ask(t, "GET {b}k"), kNil);
 }
 
-TEST_F(Trim, SlotsThatReturnWithoutAnImportWaitForIt) {
+TEST_F(Cleanup, SlotsThatReturnWithoutAnImportWaitForIt) {
   ask(s, "SET {b}k 1");
   s.node.replica().pause().hold_writes(UINT64_MAX);
   move(s, t);
@@ -397,9 +400,9 @@ TEST_F(Trim, SlotsThatReturnWithoutAnImportWaitForIt) {
   EXPECT_EQ(ask(s, "GET {b}k"), kNil);
 }
 
-class LongTrim : public Shards {
+class LongCleanup : public Shards {
  protected:
-  // The slots of {b} are handed off, and the trim of their keys has yet to begin.
+  // The slots of {b} are handed off, and the cleanup of their keys has yet to begin.
   void SetUp() override {
     create();
     call(s.client, {"EVAL",
@@ -410,7 +413,7 @@ class LongTrim : public Shards {
     s.node.replica().pause().hold_writes(UINT64_MAX);
     move(s, t);
   }
-  void trim_a_part() {
+  void clean_a_part() {
     s.node.replica().pause().end();
     for (int i = 0; i < 12; ++i) s.node.turn();
     ASSERT_LT(s.keys(), 20'000u);
@@ -418,15 +421,15 @@ class LongTrim : public Shards {
   }
 };
 
-TEST_F(LongTrim, BeginsAgainAfterARollback) {
-  trim_a_part();
+TEST_F(LongCleanup, BeginsAgainAfterARollback) {
+  clean_a_part();
   fail_over(s);
-  EXPECT_FALSE(s.record().trimming);
+  EXPECT_FALSE(s.record().cleaning);
   EXPECT_EQ(s.keys(), 10'000u);
 }
 
-TEST_F(LongTrim, BeginsAgainAfterAnotherHandoff) {
-  trim_a_part();
+TEST_F(LongCleanup, BeginsAgainAfterAnotherHandoff) {
+  clean_a_part();
   s.node.replica().pause().hold_writes(UINT64_MAX);
   move(s, u, "7365");
   s.node.replica().pause().end();
@@ -738,11 +741,11 @@ TEST_F(MovingTtls, ManyDueKeysOfAnImportAreSetAsideInSlicesAndAllReplicasDeleteT
   EXPECT_EQ(loaded.state().databases().fields_with_expiry(), 5000u);
 }
 
-TEST_F(MovingTtls, TheTrimDeletesDueKeys) {
+TEST_F(MovingTtls, TheCleanupDeletesDueKeys) {
   Move moving(*this, s, t);
   moving.apply("SET {b}k 1 PXAT 5\n");
   t.node.replica().executor().set_active_expiry(false);
-  ask(s, "RAFT.SHARD MIGRATE 3300");
+  ask(s, "RAFT.SHARD FENCE 3300");
   EXPECT_EQ(t.keys(), 0u);
 }
 
@@ -787,7 +790,7 @@ class MovingCache : public Shards {
     Move moving(*this, s, t);
     std::string reply = kOk;
     for (int i = 0; i < 50 && reply == kOk; ++i) reply = moving.apply(write("b", i));
-    EXPECT_THAT(reply, StartsWith("-OOM the imported slots would fill more than 90 %"));
+    EXPECT_THAT(reply, StartsWith("-OOM the imported slots would use more than 90%"));
     EXPECT_LE(t.node.replica().memory().used(), kLimit / 10 * 9);
     EXPECT_EQ(ask(t, write("a", 0)), ":250000\r\n");
   }
@@ -826,7 +829,7 @@ TEST_F(MovingCache, AnEvictionAtTheSourceReachesTheTarget) {
   EXPECT_EQ(count(t, "b"), left);
 }
 
-TEST_F(MovingCache, TheSourceEvictsTheKeysThatAwaitTheTrimFirst) {
+TEST_F(MovingCache, TheSourceEvictsTheKeysThatAwaitTheCleanupFirst) {
   evict_by_lru();
   fill(s, "c", 0, 20);
   fill(s, "b", 0, 15);

@@ -12,7 +12,7 @@ constexpr char kCrossSlot[] = "-CROSSSLOT Keys in request don't hash to the same
 TEST_F(ShardJoin, ANewShardServesNothingBeforeItHasJoined) {
   for (const char* command :
        {"SET k 1", "GET k", "DBSIZE", "FLUSHALL", "EVAL return(1) 0", "RAFT.ONCE 1 1 SET k 1"}) {
-    EXPECT_THAT(ask(t, command), StartsWith("-CLUSTERDOWN shard 2 waits")) << command;
+    EXPECT_THAT(ask(t, command), StartsWith("-CLUSTERDOWN shard 2 has not joined")) << command;
   }
   EXPECT_EQ(ask(s, "MSET {a}k 1 {b}k 1"), kOk);
 }
@@ -21,12 +21,12 @@ TEST_F(ShardJoin, ANewShardServesNothingBeforeItHasJoined) {
 TEST_F(ShardJoin, ANewShardRefusesChangesThatTheJoinWouldUndo) {
   for (const char* change :
        {"ACL DELUSER alice", "FUNCTION FLUSH", "CONFIG SET maxmemory-samples 9"})
-    EXPECT_THAT(ask(t, change), StartsWith("-CLUSTERDOWN shard 2 waits")) << change;
+    EXPECT_THAT(ask(t, change), StartsWith("-CLUSTERDOWN shard 2 has not joined")) << change;
 }
 
 TEST_F(ShardJoin, IsRefusedDuringAnImportFromRedis) {
   ASSERT_EQ(ask(s, "RAFT.IMPORT BEGIN token source"), kOk);
-  EXPECT_THAT(join(s, topology()), testing::HasSubstr("finish raftkv-cli migrate first"));
+  EXPECT_THAT(join(s, topology()), testing::HasSubstr("complete or abort the migration first"));
   EXPECT_EQ(s.record().number, 0u);
 }
 
@@ -47,7 +47,7 @@ TEST_F(ShardJoin, AChangeThatWaitsIsNotConfirmedIfTheJoinIsUndone) {
   ASSERT_FALSE(send(client, change));
   exchange();
   t.node.depose();
-  EXPECT_THAT(resume(client, change), StartsWith("-UNKNOWN this node has lost its place"));
+  EXPECT_THAT(resume(client, change), StartsWith("-UNKNOWN this node is no longer connected"));
 }
 
 TEST_F(ShardJoin, AShardServesOnlyOnceItHasTheUsers) {
@@ -55,7 +55,7 @@ TEST_F(ShardJoin, AShardServesOnlyOnceItHasTheUsers) {
   isolate(t);
   for (Shard* shard : shards) ASSERT_EQ(join(*shard, topology()), kOk);
   run_ms(1000);
-  EXPECT_THAT(ask(t, "GET {a}k"), StartsWith("-CLUSTERDOWN shard 2 waits for the users"));
+  EXPECT_THAT(ask(t, "GET {a}k"), StartsWith("-CLUSTERDOWN shard 2 is waiting to receive users"));
   drop();
   mend();
   run_ms(1100);
@@ -65,7 +65,7 @@ TEST_F(ShardJoin, AShardServesOnlyOnceItHasTheUsers) {
 
 TEST_F(ShardJoin, AClusterWithKeysMustGetAllSlots) {
   ask(s, "SET {a}k 1");
-  EXPECT_THAT(join(s, topology()), HasSubstr("has 1 key,"));
+  EXPECT_THAT(join(s, topology()), HasSubstr("contains 1 key,"));
   Topology all = topology();
   all.slots.assign(SlotSet::all(), {.shard = 1, .epoch = 1});
   EXPECT_EQ(join(s, all), kOk);
@@ -74,22 +74,22 @@ TEST_F(ShardJoin, AClusterWithKeysMustGetAllSlots) {
 
 TEST_F(ShardJoin, TheTopologyMustListTheClusterUnderItsNumber) {
   Topology all = topology();
-  all.shards[2].cluster_id = "another";
-  EXPECT_THAT(join(t, all), HasSubstr("does not list this cluster"));
+  all.shards[2].shard_id = "another";
+  EXPECT_THAT(join(t, all), HasSubstr("does not list this Raft group"));
   all.shards[3] = t.info();
   EXPECT_THAT(call(t.client, {"RAFT.SHARD", "JOIN", "3", all.encode(), "1"}),
               HasSubstr("shard = 2"));
   EXPECT_EQ(t.phase(), ShardPhase::kWaiting);
 }
 
-TEST_F(ShardJoin, TwoDeploymentsDoNotMerge) {
+TEST_F(ShardJoin, TwoClustersDoNotMerge) {
   Topology other = topology("two");
   other.slots.assign(SlotSet::all(), {.shard = 2, .epoch = 9});
   ASSERT_EQ(join(s, topology()), kOk);
   ASSERT_EQ(join(t, other), kOk);
   run_ms(2000);
   EXPECT_EQ(t.phase(), ShardPhase::kJoining);
-  EXPECT_THAT(call(s.client, {"RAFT.SHARD", "LEARN", other.encode()}), HasSubstr("not to two"));
+  EXPECT_THAT(call(s.client, {"RAFT.SHARD", "LEARN", other.encode()}), HasSubstr(", not two"));
   EXPECT_THAT(join(s, other), HasSubstr("already"));
   EXPECT_EQ(s.record().topology.slots, topology().slots);
 }
@@ -119,12 +119,12 @@ TEST_F(ShardRules, AnImportFromRedisWritesNoKeyOfAnotherShard) {
   EXPECT_EQ(t.keys(), 0u);
 }
 
-TEST_F(ShardRules, AShardWithANewClusterIdServesNothing) {
-  s.node.replica().set_cluster_id("restored");
+TEST_F(ShardRules, AShardWithANewShardIdServesNothing) {
+  s.node.replica().set_shard_id("restored");
   EXPECT_THAT(ask(s, "SET {b}k 1"), StartsWith("-CLUSTERDOWN shard 1 was restored"));
 }
 
-TEST_F(ShardRules, ADetachedShardServesNothingEvenWithItsOldClusterId) {
+TEST_F(ShardRules, ADetachedShardServesNothingEvenWithItsOldShardId) {
   ShardRecord record = s.record();
   record.detached = true;
   s.state().shard().restore(record);
@@ -132,11 +132,11 @@ TEST_F(ShardRules, ADetachedShardServesNothingEvenWithItsOldClusterId) {
 }
 
 TEST_F(ShardRules, OnlyAShardWithoutSlotsAndImportsLeaves) {
-  EXPECT_THAT(ask(s, "RAFT.SHARD LEAVE"), HasSubstr("can't be removed"));
-  EXPECT_THAT(ask(t, "RAFT.SHARD LEAVE"), HasSubstr("still owns or imports"));
+  EXPECT_THAT(ask(s, "RAFT.SHARD LEAVE"), HasSubstr("cannot be removed"));
+  EXPECT_THAT(ask(t, "RAFT.SHARD LEAVE"), HasSubstr("still owns or is importing"));
   const Move begun(*this, s, u);
-  EXPECT_THAT(ask(u, "RAFT.SHARD LEAVE"), HasSubstr("still owns or imports"));
-  const std::string epoch = digits(ask(s, "RAFT.SHARD MIGRATE 3000-3999"));
+  EXPECT_THAT(ask(u, "RAFT.SHARD LEAVE"), HasSubstr("still owns or is importing"));
+  const std::string epoch = digits(ask(s, "RAFT.SHARD FENCE 3000-3999"));
   EXPECT_EQ(ask(u, "RAFT.SHARD LEAVE"), kOk);
   EXPECT_THAT(ask(u, "RAFT.SHARD IMPORT x 3000-3999 " + epoch), HasSubstr("has left"));
   EXPECT_EQ(ask(u, "GET {b}k"), kMovedToS);

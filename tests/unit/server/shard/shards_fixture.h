@@ -5,6 +5,7 @@
 //   s, 1   0-8191       {b}... in slot 3300, which the tests move; {c}... in slot 7365
 //   t, 2   8192-16383   {a}... in slot 15495
 //   u, 3   none
+//
 #pragma once
 
 #include <fmt/format.h>
@@ -57,13 +58,13 @@ struct Shard {
   static server::ReplicaOptions options_of(uint32_t shard, uint64_t maxmemory = 0) {
     server::ReplicaOptions options;
     options.shard = shard;
-    options.snapshots.cluster_id = fmt::format("cluster-{}", shard);
+    options.snapshots.shard_id = fmt::format("cluster-{}", shard);
     options.abandoned_import_us = kAbandonedMs * uint64_t{1000};
     options.maxmemory = maxmemory;
     return options;
   }
   ShardInfo info() {
-    ShardInfo info{.cluster_id = node.options().snapshots.cluster_id, .leader = 1};
+    ShardInfo info{.shard_id = node.options().snapshots.shard_id, .leader = 1};
     for (const server::Member& member : node.replica().members().all())
       info.nodes.push_back(server::shard_node_of(node.reached(member)));
     return info;
@@ -89,8 +90,8 @@ class Clusters : public testing::Test {
  protected:
   explicit Clusters(uint64_t maxmemory = 0) : s(1, maxmemory), t(2, maxmemory), u(3, maxmemory) {}
 
-  Topology topology(const std::string& deployment = "one") {
-    Topology all{.deployment = deployment};
+  Topology topology(const std::string& cluster_id = "one") {
+    Topology all{.cluster_id = cluster_id};
     for (Shard* shard : shards) list_group(all, shard->number, shard->info(), 100 + shard->number);
     all.slots.assign(SlotSet({0, 8191}), {.shard = 1, .epoch = 1});
     all.slots.assign(SlotSet({8192, 16383}), {.shard = 2, .epoch = 1});
@@ -148,6 +149,7 @@ class Clusters : public testing::Test {
       group->node.replica().on_shard_message(envelope);
       reached = true;
     }
+    if (reached) delivered.push_back(envelope);
     return reached;
   }
   void run_ms(int ms, int step_ms = 10) {
@@ -211,7 +213,7 @@ class Clusters : public testing::Test {
     // Steps 1 and 2, and the feed of step 3.
     Move(Clusters& test, Shard& from, Shard& to, std::string slots = kMoving)
         : test_(test), from_(from), to_(to), slots_(std::move(slots)) {
-      epoch = digits(test.ask(from, "RAFT.SHARD MIGRATE " + slots_));
+      epoch = digits(test.ask(from, "RAFT.SHARD FENCE " + slots_));
       token = "mover-" + epoch;
       EXPECT_EQ(test.call(target_, {"RAFT.SHARD", "LEARN", from.record().topology.encode()}), kOk);
       EXPECT_EQ(test.call(target_, {"RAFT.SHARD", "IMPORT", token, slots_, epoch}), kOk);
@@ -272,7 +274,7 @@ class Clusters : public testing::Test {
     Shard& copy = copies_.emplace_back(original.number, 0);
     ShardRecord record = original.record();
     record.detached = true;
-    record.replaced = record.trimming = false;
+    record.replaced = record.cleaning = false;
     record.importing = {};
     record.import_epoch = 0;
     copy.state().shard().restore(std::move(record));
@@ -309,6 +311,7 @@ class Clusters : public testing::Test {
   Shard u;
   const std::array<Shard*, 3> shards{&s, &t, &u};
   std::vector<Shard*> groups{&s, &t, &u};  // all that run
+  std::vector<std::string> delivered;      // the envelopes, in order
 
  private:
   std::list<Shard> copies_;
@@ -316,7 +319,7 @@ class Clusters : public testing::Test {
   uint64_t last_token_ = 1000;
 };
 
-// The clusters have joined one deployment.
+// The Raft groups have joined one cluster.
 class Shards : public Clusters {
  protected:
   using Clusters::Clusters;

@@ -69,7 +69,8 @@ TEST_F(SharedState, AShardThatMissesChangesIsNamedAndCatchesUpFromAnyOther) {
   Client alice(u.node);
   ASSERT_EQ(ask(alice, "AUTH alice any"), kOk);
   isolate(u);
-  EXPECT_THAT(ask(t, "ACL DELUSER alice"), StartsWith("-UNKNOWN the change is made, but shard 3"));
+  EXPECT_THAT(ask(t, "ACL DELUSER alice"),
+              StartsWith("-UNKNOWN the change was committed, but shard 3"));
   ask(t, "ACL SETUSER alice on nopass +@all ~*");
   ask(t, "FUNCTION DELETE one");
   call(t.client, load("another"));
@@ -261,7 +262,7 @@ TEST_F(SharedState, ARepeatedChangeSucceedsOnlyWhenAllShardsHaveIt) {
     isolate(u);
     for (Shard* shard : {&s, &s, &t})
       EXPECT_THAT(call(shard->client, change),
-                  StartsWith("-UNKNOWN the change is made, but shard 3"));
+                  StartsWith("-UNKNOWN the change was committed, but shard 3"));
     mend();
     EXPECT_THAT(call(t.client, change), Not(StartsWith("-")));
     expect_all_equal();
@@ -283,19 +284,19 @@ TEST_F(SharedState, AChangeWaitsForShard1sNextLeader) {
 }
 
 TEST_F(SharedState, ARestoredShard1OrdersNoChange) {
-  s.node.replica().set_cluster_id("restored");
+  s.node.replica().set_shard_id("restored");
   EXPECT_THAT(ask(t, "ACL SETUSER alice"), StartsWith("-CLUSTERDOWN shard 1"));
   EXPECT_FALSE(has_user(s, "alice"));
 }
 
 TEST_F(SharedState, ARestoredShardRefusesAChangeThatItWouldLose) {
-  t.node.replica().set_cluster_id("restored");
+  t.node.replica().set_shard_id("restored");
   EXPECT_THAT(ask(t, "ACL SETUSER alice"), StartsWith("-CLUSTERDOWN shard 2 was restored"));
 }
 
 TEST_F(SharedState, ATransactionCannotChangeIt) {
   ask(t, "MULTI");
-  EXPECT_THAT(call(t.client, load("one")), HasSubstr("a transaction can't change them"));
+  EXPECT_THAT(call(t.client, load("one")), HasSubstr("cannot be changed in a transaction"));
   EXPECT_THAT(ask(t, "EXEC"), StartsWith("-EXECABORT"));
 }
 

@@ -15,7 +15,7 @@ using ::testing::StartsWith;
 class UnfinishedUpgrade : public ::testing::Test {
  protected:
   static constexpr char kNewCommand[] = "NEXT.INCR n";
-  static constexpr char kRefusal[] = "'next.incr' needs a newer cluster version than 1";
+  static constexpr char kRefusal[] = "'next.incr' requires a cluster version newer than 1";
   static inline const uint32_t kNewest = data::newest_cluster_version();
 
   static server::ReplicaOptions old_release() {
@@ -106,7 +106,7 @@ TEST_F(UnfinishedUpgrade, ANewOptionIsRefusedAndUsesUpNoSequenceNumber) {
   const std::string command = "RAFT.ONCE " + session + " 1 NEXT.SET k v NX";
   const auto digest = node.replica().state().digest();
   EXPECT_THAT(client.call(command),
-              StartsWith("-ERR 'next.set' with these arguments needs a newer cluster"));
+              StartsWith("-ERR 'next.set' with these arguments requires a cluster version"));
   EXPECT_EQ(node.replica().state().digest(), digest);
   ASSERT_EQ(finish(), "+OK\r\n");
   EXPECT_EQ(client.call(command), "+OK\r\n");
@@ -125,7 +125,7 @@ TEST_F(UnfinishedUpgrade, IsNotFinishedWhileAMemberIsOldOrSilent) {
   test::run_for_ms(node, 1100);
   node.silence_follower(3);
   test::run_for_ms(node, 2600);
-  EXPECT_THAT(finish(), StartsWith("-TRYAGAIN node 3 has not said"));
+  EXPECT_THAT(finish(), StartsWith("-TRYAGAIN node 3 has not recently reported"));
   EXPECT_EQ(version(), 1u);
 }
 

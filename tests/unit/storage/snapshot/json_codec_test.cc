@@ -46,7 +46,7 @@ TEST(JsonCodec, ReadsEachVersion) {
 
 TEST(JsonCodec, RefusesWhatIsNoDocumentOfOurs) {
   using testing::HasSubstr;
-  EXPECT_THAT(restored_json(json_frame(3, "[1")), HasSubstr("JSON document is damaged"));
+  EXPECT_THAT(restored_json(json_frame(3, "[1")), HasSubstr("invalid JSON document"));
   EXPECT_THAT(restored_json(json_frame(3, std::string(128, '['))), HasSubstr("127 levels"));
   EXPECT_THAT(restored_json(json_frame(4, std::string(99'999, '\x81'))), HasSubstr("127 levels"));
 }

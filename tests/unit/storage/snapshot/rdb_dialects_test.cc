@@ -108,11 +108,11 @@ TEST(RdbDialects, MemberTtlsOfKeyDbBecomeFieldTtlsOrAreNamed) {
                                      counted({"return 1"}) + std::string(16, '1') + "\x01" +
                                          counted({"key"}) + "\x02" + counted({"a", "b"}));
   EXPECT_THAT(keys_in(file + kLastKey, "0009"),
-              ElementsAre("h f=v g=w@7000", "s whose members have TTLs",
-                          "z whose members have TTLs", "job of the type cron job", "last"));
+              ElementsAre("h f=v g=w@7000", "s with per-member TTLs", "z with per-member TTLs",
+                          "job of type cron job", "last"));
   EXPECT_THAT(
       keys_in(record_of(4, "h", "\x01" + counted({"f", "v"})) + member_ttl("f", "soon"), "0009"),
-      ElementsAre(HasSubstr("the TTL of a member is damaged")));
+      ElementsAre(HasSubstr("invalid member TTL")));
 }
 
 TEST(RdbDialects, APayloadOfKeyDbEndsWithATimestamp) {
@@ -129,7 +129,7 @@ TEST(RdbDialects, MemberTtlsOfDragonflyBecomeFieldTtlsOrAreNamed) {
       record_of(32, "s", "\x02" + counted({"m", "100", "n", "-1"}));
   EXPECT_THAT(keys_in(file + kLastKey, "0009"),
               ElementsAre("h f=v g=w@1675209700000", "newer f=v@7000", "plain",
-                          "s whose members have TTLs", "last"));
+                          "s with per-member TTLs", "last"));
 }
 
 TEST(RdbDialects, TheTypesOfDragonflyAreNamedAndSkipped) {
@@ -143,9 +143,9 @@ TEST(RdbDialects, TheTypesOfDragonflyAreNamedAndSkipped) {
                 "\0\x01\x02\x01"s + eight + "\x01" + counted({"item"}) + "\x03\x08" + eight) +
       record_of(37, "k", "\x02\x14\x01\x04\x01\0\x02"s + pieces + pieces);
   EXPECT_THAT(keys_in(file + kLastKey, "0009"),
-              ElementsAre("j of the type JSON", "b of the type Bloom filter",
-                          "c of the type Bloom filter", "m of the type count-min sketch",
-                          "t of the type top-k", "k of the type cuckoo filter", "last"));
+              ElementsAre("j of type JSON", "b of type Bloom filter", "c of type Bloom filter",
+                          "m of type count-min sketch", "t of type top-k",
+                          "k of type cuckoo filter", "last"));
   for (size_t size = 0; size < file.size(); ++size) {
     EXPECT_THAT(keys_in("REDIS0009" + file.substr(0, size)), ElementsAre(HasSubstr("at byte")));
   }
@@ -155,7 +155,7 @@ TEST(RdbDialects, AFileOfDragonflyMayBePaddedToAWholePage) {
   std::string file = "REDIS0009" + kLastKey + "\xff" + std::string(8, '\0');
   for (const size_t size : {4095U, 4097U, 8192U}) {
     EXPECT_THAT(keys_in(file + std::string(size - file.size(), 'x')),
-                ElementsAre(HasSubstr("bytes follow")));
+                ElementsAre(HasSubstr("unexpected data after")));
   }
   file.resize(4096, 'x');
   EXPECT_THAT(keys_in(file), ElementsAre("last"));
@@ -184,10 +184,10 @@ TEST(RdbDialects, HashesTakeTheirFieldNamesFromTemplates) {
   const auto error_with = [&](const std::string& more) {
     return keys_in(templates + more, "0015").at(0);
   };
-  EXPECT_THAT(error_with(record_of(32, "a", "\x08")), HasSubstr("template of a hash is missing"));
+  EXPECT_THAT(error_with(record_of(32, "a", "\x08")), HasSubstr("missing hash template"));
   EXPECT_THAT(error_with(record_of(30, "p", listpack_of({"7", "v"}))), HasSubstr("does not match"));
-  EXPECT_THAT(error_with(record_of(30, "p", listpack_of({}))), HasSubstr("damaged"));
-  EXPECT_THAT(error_with(templates), HasSubstr("comes twice"));
+  EXPECT_THAT(error_with(record_of(30, "p", listpack_of({}))), HasSubstr("invalid packed hash"));
+  EXPECT_THAT(error_with(templates), HasSubstr("duplicate hash template"));
 }
 
 TEST(RdbDialects, APayloadContainsItsTemplate) {

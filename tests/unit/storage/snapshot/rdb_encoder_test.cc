@@ -193,8 +193,8 @@ TEST(RdbPayload, WhatCanNotBeHeldIsNamed) {
     return named ? restored.error().text : "";
   };
   // The module's string would unpack to 30 bytes. It is damaged, so it must not be unpacked.
-  EXPECT_EQ(why("\x07\x01\x05\xc3\x02\x1e\xff\xff\0"s), "of the module AAAAAAAAA");
-  EXPECT_EQ(why("\xf3\x01name\0\0\x01v"s), "with metadata of a module");
+  EXPECT_EQ(why("\x07\x01\x05\xc3\x02\x1e\xff\xff\0"s), "from module AAAAAAAAA");
+  EXPECT_EQ(why("\xf3\x01name\0\0\x01v"s), "with module metadata");
 }
 
 TEST(RdbPayload, AnythingButOneValueIsABadFormat) {

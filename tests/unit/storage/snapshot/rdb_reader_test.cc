@@ -123,7 +123,8 @@ TEST(RdbReader, ReadsKnownRecordsInAFileOfAnyVersion) {
   EXPECT_EQ(read_rdb(with_checksum("VALKEY081" + string_key("k", "\x01v") + "\xff")).keys.size(),
             1u);
   for (const char* header : {"REDIS0000", "REDIS00x9", "VALKEY011"}) {
-    EXPECT_THAT(read_rdb(with_checksum(header + "\xff"s)).error, HasSubstr("is no version"));
+    EXPECT_THAT(read_rdb(with_checksum(header + "\xff"s)).error,
+                HasSubstr("is not a valid RDB version"));
   }
 }
 
@@ -159,10 +160,10 @@ TEST(RdbReader, ReportsHowManyKeysAreAnnounced) {
 
 TEST(RdbReader, AKeyOfATypeThatDoesNotExistHereIsNamed) {
   EXPECT_EQ(error_of("\x07\x01q\x01\0"s),
-            "at byte 9: key 'q': RaftKV can't hold keys of the module AAAAAAAAA");
+            "at byte 9: key 'q': RaftKV cannot store keys from module AAAAAAAAA");
   EXPECT_EQ(error_of("\x08\x01q"s),
-            "at byte 9: key 'q': the type 0x08 of RDB version 10 is not known here");
-  EXPECT_THAT(error_of("\xf2\x01q"s), HasSubstr("the record 0xf2 of RDB version 10 is not known"));
+            "at byte 9: key 'q': unknown value type 0x08 in RDB version 10");
+  EXPECT_THAT(error_of("\xf2\x01q"s), HasSubstr("unknown opcode 0xf2 in RDB version 10"));
 }
 
 TEST(RdbReader, RedisAndValkeyNumberTheirNewTypesAndRecordsIndependently) {
@@ -174,10 +175,11 @@ TEST(RdbReader, RedisAndValkeyNumberTheirNewTypesAndRecordsIndependently) {
   EXPECT_NE(read_rdb(rdb_file(hash_of_valkey, "0012")).error, "");
   const std::string hash_of_redis = "\x18\x01q" + std::string(8, '\0') + "\x01\0\x01x\x01y"s;
   EXPECT_EQ(error_of(hash_of_redis), "");
-  EXPECT_THAT(in_valkey(hash_of_redis), HasSubstr("the type 0x18"));
+  EXPECT_THAT(in_valkey(hash_of_redis), HasSubstr("unknown value type 0x18"));
   const std::string with_metadata = "\xf3\x01name\x02\x05\0"s + string_key("q", "\x01v");
-  EXPECT_THAT(error_of(with_metadata), HasSubstr("'q': RaftKV can't hold keys with metadata"));
-  EXPECT_THAT(in_valkey(with_metadata), HasSubstr("while slots were moved"));
+  EXPECT_THAT(error_of(with_metadata),
+              HasSubstr("'q': RaftKV cannot store keys with module metadata"));
+  EXPECT_THAT(in_valkey(with_metadata), HasSubstr("while slots were being imported"));
 }
 
 TEST(RdbReader, TheKeyOfADamagedContainerIsNamed) {
@@ -185,9 +187,9 @@ TEST(RdbReader, TheKeyOfADamagedContainerIsNamed) {
 }
 
 TEST(RdbReader, ADatabaseThatCannotBeHereIsNamed) {
-  EXPECT_THAT(
-      error_of("\xfe\x44\x00"s + string_key("k", "\x01v")),
-      HasSubstr("at byte 9: the file has a database 1024, but the highest one here is 1023"));
+  EXPECT_THAT(error_of("\xfe\x44\x00"s + string_key("k", "\x01v")),
+              HasSubstr("at byte 9: the file contains database 1024, "
+                        "but the highest supported database number is 1023"));
 }
 
 TEST(RdbReader, LibrariesOfFunctionsAreItems) {
@@ -201,39 +203,41 @@ TEST(RdbReader, LibrariesOfFunctionsAreItems) {
 }
 
 TEST(RdbReader, OldLibrariesAndDataOfModulesAreNamed) {
-  EXPECT_THAT(error_of("\xf6\x03lib\x03LUA\x00\x01x"s), HasSubstr("functions ('lib')"));
+  EXPECT_THAT(error_of("\xf6\x03lib\x03LUA\x00\x01x"s),
+              HasSubstr("function library 'lib' was saved"));
   // The id of "ReJSON-RL", as Redis packs it.
   EXPECT_THAT(error_of("\xf7\x81\x45\xe2\x49\x38\xdf\x91\x22\xe5\x02\x02\0"s),
-              HasSubstr("data of the module"));
+              HasSubstr("data from the unsupported module"));
 }
 
 TEST(RdbReader, ANonRdbFileIsReportedAsSuch) {
-  EXPECT_THAT(read_rdb("").error, HasSubstr("the file ends within the header"));
-  EXPECT_THAT(read_rdb("REDIS").error, HasSubstr("the file ends within the header"));
-  EXPECT_THAT(read_rdb("*3\r\n$3\r\nSET\r\n").error, HasSubstr("no RDB file"));
+  EXPECT_THAT(read_rdb("").error, HasSubstr("unexpected end of file while reading the header"));
+  EXPECT_THAT(read_rdb("REDIS").error,
+              HasSubstr("unexpected end of file while reading the header"));
+  EXPECT_THAT(read_rdb("*3\r\n$3\r\nSET\r\n").error, HasSubstr("not an RDB file"));
 }
 
 TEST(RdbReader, LengthsAreCheckedAgainstWhatIsThere) {
   EXPECT_THAT(error_of(string_key("k", "\x80\x10\x00\x00\x00"s)),
-              HasSubstr("are left in the file"));
+              HasSubstr("exceeds the number of bytes left in the file"));
   EXPECT_THAT(error_of(string_key("k", "\x81\xff\xff\xff\xff\xff\xff\xff\xff"s)),
-              HasSubstr("more than the 536870912"));
-  EXPECT_THAT(error_of(string_key("k", "\x82"s)), HasSubstr("0x82 begins no length"));
-  EXPECT_THAT(error_of(string_key("k", "\xc4"s)), HasSubstr("0xc4 begins no string"));
+              HasSubstr("string limit of 536870912"));
+  EXPECT_THAT(error_of(string_key("k", "\x82"s)), HasSubstr("invalid length prefix 0x82"));
+  EXPECT_THAT(error_of(string_key("k", "\xc4"s)), HasSubstr("invalid string encoding 0xc4"));
   // A number is encoded where a length is expected.
-  EXPECT_THAT(error_of("\xfe\xc0\x01"s), HasSubstr("0xc0 begins no length"));
+  EXPECT_THAT(error_of("\xfe\xc0\x01"s), HasSubstr("invalid length prefix 0xc0"));
 }
 
 TEST(RdbReader, BadCompressionIsNoticed) {
   // The announced length is more than any compressed bytes can unpack to, so nothing is allocated.
   EXPECT_THAT(error_of(string_key("k", "\xc3\x05\x80\x20\x00\x00\x00"s + "\0a\xe0\x14\0"s)),
-              HasSubstr("can't be the"));
+              HasSubstr("invalid lengths"));
   EXPECT_THAT(error_of(string_key("k", "\xc3\x05\x1f"s + "\0a\xe0\x14\0"s)),
-              HasSubstr("can't be decompressed"));
+              HasSubstr("could not decompress"));
   // A back reference to a place before the beginning of the text.
   EXPECT_THAT(error_of(string_key("k", "\xc3\x05\x1e"s + "\0a\xe0\x14\x09"s)),
-              HasSubstr("can't be decompressed"));
-  EXPECT_THAT(error_of(string_key("k", "\xc3\x00\x00"s)), HasSubstr("can't be the"));
+              HasSubstr("could not decompress"));
+  EXPECT_THAT(error_of(string_key("k", "\xc3\x00\x00"s)), HasSubstr("invalid lengths"));
 }
 
 TEST(RdbReader, TheChecksumIsOfEveryByte) {
@@ -246,15 +250,16 @@ TEST(RdbReader, AMissingChecksumIsFineUnlessOneIsRequired) {
   std::string file = rdb_file(string_key("k", "\x01v"));
   std::fill(file.end() - 8, file.end(), '\0');
   EXPECT_EQ(read_rdb(file).error, "");
-  EXPECT_THAT(read_rdb(file, {.own = true}).error, HasSubstr("no checksum"));
+  EXPECT_THAT(read_rdb(file, {.own = true}).error, HasSubstr("checksum is missing"));
   std::string old = rdb_file(string_key("k", "\x01v"), "0004");
   old.resize(old.size() - 8);
   EXPECT_EQ(read_rdb(old).error, "");
-  EXPECT_THAT(read_rdb(old, {.own = true}).error, HasSubstr("no checksum"));
+  EXPECT_THAT(read_rdb(old, {.own = true}).error, HasSubstr("checksum is missing"));
 }
 
 TEST(RdbReader, NothingMayFollowBehindTheEnd) {
-  EXPECT_THAT(read_rdb(rdb_file("") + "x").error, HasSubstr("bytes follow behind the end mark"));
+  EXPECT_THAT(read_rdb(rdb_file("") + "x").error,
+              HasSubstr("unexpected data after the EOF marker"));
 }
 
 // A file with all kinds of records, so that cuts and flipped bits reach each field.
@@ -332,7 +337,7 @@ TEST(RdbReader, AStreamOfUnknownLengthThatEndsInALongStringIsRefused) {
   const std::string file =
       "REDIS0010"s + string_key("k", "\x80\x1f\x00\x00\x00"s) + std::string(1 << 20, 'x');
   PieceSource source(file, 4096);
-  EXPECT_THAT(read_rdb(source).error, HasSubstr("the file ends within a value"));
+  EXPECT_THAT(read_rdb(source).error, HasSubstr("unexpected end of file while reading a value"));
 }
 
 TEST(RdbReader, AReadThatFailsIsReportedWithItsReason) {

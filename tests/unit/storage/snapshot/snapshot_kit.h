@@ -50,7 +50,7 @@ inline storage::SnapshotHeader header(raft::Index index, raft::Term term) {
   header.meta.membership.voters = {1, 2, 3};
   for (const raft::NodeId id : header.meta.membership.voters)
     header.meta.membership.contexts[id] = "";
-  header.cluster_id = kCluster;
+  header.shard_id = kCluster;
   return header;
 }
 

@@ -208,7 +208,7 @@ TEST(SnapshotDirectory, ADirectoryThatCanNotBeWrittenToShowsAsFailure) {
   const auto writer = store->write(id_of(5, 1), {});
   wait_for_end(*writer);
   EXPECT_EQ(writer->state(), SnapshotWriter::State::kFailed);
-  EXPECT_THAT(writer->error(), HasSubstr("cannot create"));
+  EXPECT_THAT(writer->error(), HasSubstr("could not create"));
   writer->submit(block("too late"));
   writer->finish();
   EXPECT_EQ(writer->state(), SnapshotWriter::State::kFailed);
@@ -232,7 +232,7 @@ TEST(SnapshotDirectory, AFullDiskShowsAsFailureAndLeavesNothing) {
   ASSERT_EQ(setrlimit(RLIMIT_FSIZE, &old), 0);
   (void)std::signal(SIGXFSZ, old_handler);
   EXPECT_EQ(writer->state(), SnapshotWriter::State::kFailed);
-  EXPECT_THAT(writer->error(), HasSubstr("cannot write"));
+  EXPECT_THAT(writer->error(), HasSubstr("could not write"));
   EXPECT_TRUE(std::filesystem::is_empty(dir / "snapshots"));
   write_file(*store, id_of(5, 1), "fine again");
 }

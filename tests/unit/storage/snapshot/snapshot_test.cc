@@ -361,9 +361,9 @@ TEST(SnapshotLoad, OnlyTheRightSnapshotOfTheRightClusterIsTaken) {
   take_snapshot(databases, store, header(10, 2));
   const auto file = *store.open(id_of(10, 2));
   EXPECT_THAT(load_snapshot(*file, id_of(11, 2), kCluster).error().text,
-              HasSubstr("index 10 and term 2"));
+              HasSubstr("(index 10, term 2)"));
   EXPECT_THAT(load_snapshot(*file, id_of(10, 3), kCluster).error().text,
-              HasSubstr("index 10 and term 2"));
+              HasSubstr("(index 10, term 2)"));
   EXPECT_THAT(load_snapshot(*file, id_of(10, 2), std::string(40, 'd')).error().text,
               HasSubstr("cluster"));
   EXPECT_TRUE(load_snapshot(*file, id_of(10, 2), "").has_value());
@@ -402,7 +402,7 @@ std::string aux(const std::string& name, const std::string& value) {
 
 TEST(SnapshotLoad, AFileThatIsNotASnapshotIsReportedAsSuch) {
   SnapshotMemory store;
-  const std::string good = aux("raftkv-format", "3") + aux("raftkv-cluster-id", kCluster) +
+  const std::string good = aux("raftkv-format", "4") + aux("raftkv-shard-id", kCluster) +
                            aux("raftkv-index", "10") + aux("raftkv-term", "2") +
                            aux("raftkv-time-us", "5") + aux("raftkv-hash-seed", "77");
   const auto error_of = [&](const std::string& records) {
@@ -412,27 +412,29 @@ TEST(SnapshotLoad, AFileThatIsNotASnapshotIsReportedAsSuch) {
   };
   const std::string two_keys = "\xfe\x00\xfb\x02\x00\0\x01"s + "a\x01v\0\x01"s + "b\x01v";
   EXPECT_EQ(error_of(good + two_keys), "");
-  EXPECT_THAT(error_of(two_keys), HasSubstr("not a snapshot of a cluster"));
-  EXPECT_THAT(error_of(aux("raftkv-format", "4") + good.substr(17)), HasSubstr("format 4"));
+  EXPECT_THAT(error_of(two_keys), HasSubstr("not a RaftKV snapshot"));
+  EXPECT_THAT(error_of(aux("raftkv-format", "5") + good.substr(17)), HasSubstr("format 5"));
   EXPECT_THAT(error_of(aux("raftkv-format", "2") + good.substr(17)), HasSubstr("--import_rdb"));
-  EXPECT_THAT(error_of(aux("raftkv-cluster-version", "99") + aux("raftkv-future", "") + good),
-              HasSubstr("it has cluster version 99, but this release supports only 1 to"));
-  EXPECT_THAT(error_of(aux("raftkv-cluster-version", "0") + good), HasSubstr("version is 0"));
-  EXPECT_THAT(error_of(good + aux("raftkv-format", "x")), HasSubstr("no number"));
-  EXPECT_THAT(error_of(aux("raftkv-format", "3")), HasSubstr("raftkv-cluster-id is missing"));
+  EXPECT_THAT(
+      error_of(aux("raftkv-cluster-version", "99") + aux("raftkv-future", "") + good),
+      HasSubstr("requires cluster version 99, but this release supports only versions up to"));
+  EXPECT_THAT(error_of(aux("raftkv-cluster-version", "0") + good),
+              HasSubstr("invalid cluster version 0"));
+  EXPECT_THAT(error_of(good + aux("raftkv-format", "x")), HasSubstr("not a number"));
+  EXPECT_THAT(error_of(aux("raftkv-format", "4")), HasSubstr("raftkv-shard-id is missing"));
   EXPECT_THAT(error_of("\xfe\x00\xfb\x01\x00\0\x01"s + "a\x01v" + good),
-              HasSubstr("its keys come before its facts"));
+              HasSubstr("keys appear before the snapshot header"));
   EXPECT_THAT(error_of(good + aux("raftkv-part-x", "0g")), HasSubstr("not hexadecimal"));
   EXPECT_THAT(error_of(good + aux("raftkv-membership", "")), HasSubstr("raftkv-membership"));
-  EXPECT_THAT(error_of(good + aux("raftkv-novelty", "00")), HasSubstr("not known"));
+  EXPECT_THAT(error_of(good + aux("raftkv-novelty", "00")), HasSubstr("unknown header field"));
   EXPECT_THAT(error_of(good + "\xfe\x00\xfb\x03\x00\0\x01"s + "a\x01v"),
-              HasSubstr("it has 1 keys"));
+              HasSubstr("key count mismatch: found 1,"));
   EXPECT_THAT(error_of(good + "\xfe\x00\xfb\x02\x00\0\x01"s + "a\x01v\0\x01"s + "a\x01v"),
-              HasSubstr("'a' comes twice"));
+              HasSubstr("duplicate key 'a'"));
   // No room is allocated for more keys than the file can contain.
   EXPECT_THAT(
       error_of(good + "\xfe\x00\xfb\x81\xff\xff\xff\xff\xff\xff\xff\xff\x00\0\x01"s + "a\x01v"),
-      HasSubstr("it has 1 keys"));
+      HasSubstr("key count mismatch: found 1,"));
   put_file(store, rdb_file("").substr(0, 9));
   EXPECT_THAT(load_snapshot(**store.open(id_of(10, 2)), id_of(10, 2), kCluster).error().text,
               HasSubstr("snapshot-10-2.rdb: at byte 9"));
