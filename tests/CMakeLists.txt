@@ -56,6 +56,12 @@ raftkv_test(unit/client/cli LINK raftkv_fake_node raftkv_cli)
 raftkv_test(unit/client/shards PROGRAM mover_test ONE_THREAD LINK raftkv_mover)
 raftkv_test(unit/client/migrate ONE_THREAD LINK raftkv_tools)
 
+raftkv_test(formats ONE_THREAD LINK raftkv_server raftkv_memory_stores)
+foreach(program formats_test net_test)
+  if(TARGET ${program})
+    target_compile_definitions(${program} PRIVATE RAFTKV_FIXTURES="${CMAKE_CURRENT_SOURCE_DIR}/fixtures")
+  endif()
+endforeach()
 raftkv_test(log_store LINK raftkv_memory_stores LONG RocksSteps.ACrash* TornWrites.AnySet*)
 raftkv_test(crash_points LINK raftkv_server raftkv_memory_stores LONG Steps/Log*/IoError Steps/*/NoSpace)
 

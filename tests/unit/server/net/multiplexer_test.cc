@@ -8,6 +8,7 @@
 #include <optional>
 #include <string>
 
+#include "tests/formats/frozen.h"
 #include "tests/support/net_kit.h"
 
 namespace raftkv::server::test {
@@ -104,6 +105,29 @@ std::string counting_text(size_t bytes) {
   std::string text;
   while (text.size() < bytes) text += std::to_string(text.size());
   return text;
+}
+
+TEST_F(MultiplexerTest, TheRecordsAreThoseOfTheFirstRelease) {
+  std::string requests;
+  std::string replies;
+  loop_.end_of_turn = [&, carry = loop_.end_of_turn] {
+    requests += relay_.on_the_way;
+    replies += server_.on_the_way;
+    carry();
+  };
+  StreamEnd& client = open("client");
+  client.send("request");
+  client.stream.report_pending_input(1 << 20);
+  client.stream.end_output();
+  server_.streams.back().send("reply");
+  settle();
+  client.stream.set_reading(true);
+  settle();
+  client.stream.close();
+  open("another").stream.reset();
+  settle();
+  raftkv::test::expect_frozen("proxy records to the leader", requests);
+  raftkv::test::expect_frozen("proxy records from the leader", replies);
 }
 
 TEST_F(MultiplexerTest, TheRepliesOfATurnAreOneBatch) {

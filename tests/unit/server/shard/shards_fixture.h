@@ -6,6 +6,7 @@
 //   t, 2   8192-16383   {a}... in slot 15495
 //   u, 3   none
 //
+// The frozen samples of tests/formats contain these IDs, tokens and addresses.
 #pragma once
 
 #include <fmt/format.h>

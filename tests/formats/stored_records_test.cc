@@ -1,0 +1,148 @@
+// This build writes logs, snapshots and archives as release 1.0.0 does, so a node can be rolled
+// back until the upgrade is finished. released_files_test.py covers reading whole files.
+#include <gtest/gtest.h>
+
+#include "server/auth/user_files.h"
+#include "server/peer/known_peers.h"
+#include "server/recovery/difference_record.h"
+#include "server/replica/format/digest_codec.h"
+#include "storage/archive/archive.h"
+#include "storage/archive/segment.h"
+#include "storage/disk/scratch_directory.h"
+#include "storage/log/identity.h"
+#include "storage/log/record.h"
+#include "storage/snapshot/snapshot_header.h"
+#include "tests/formats/samples.h"
+#include "tests/unit/server/shard/shards_fixture.h"
+
+namespace raftkv::test {
+namespace {
+
+TEST(StoredRecords, EntryPayloads) {
+  std::string batch;
+  const std::vector<std::string_view> command = {"SET", "key", "value"};
+  server::append_replay_inputs(batch, {kSampleTimeUs, 1, 2});
+  server::append_command(batch, command, 0);
+  server::append_command(batch, command, 3, "results");
+  server::append_expiry(batch, 4);
+  expect_frozen("batch", batch);
+  expect_frozen("no-op", server::LeaderNoopPayload{1, 2, 3}.encode());
+
+  const std::map<std::string, server::InternalEntry> entries = {
+      {"digest check", server::DigestCheck{}},
+      {"digest verdict", server::DigestVerdict{1, server::Digest{2, 3}}},
+      {"digest undecided", server::DigestVerdict{1, std::nullopt}},
+      {"poison decision", server::PoisonDecision{{1, 2}}},
+      {"clock reset", server::ClockReset{-5}},
+      {"upgrade", server::Upgrade{2}}};
+  for (const auto& [name, entry] : entries) {
+    expect_frozen("entry: " + name, entry, server::encode_internal_entry,
+                  [](auto& bytes) { return std::optional(server::decode_internal_entry(bytes)); });
+  }
+}
+
+TEST(StoredRecords, LogAndArchive) {
+  std::string log;
+  std::string segment = storage::segment_header(kSampleShardId);
+  for (const raft::Entry& entry : sample_entries()) {
+    const storage::EntryKey key = storage::entry_key(entry.index);
+    const storage::EntryHeader header = storage::entry_header(entry);
+    log.append(key.begin(), key.end()).append(header.begin(), header.end());
+    storage::append_archive_record(entry, segment);
+  }
+  expect_frozen("log records", log);
+  expect_frozen("archive title", storage::kArchiveTitle);
+  expect_frozen("archive segment", storage::segment_name(301, 304) + segment);
+  expect_frozen("hard state", raft::HardState{1, 2, 3}, storage::encode_hard_state,
+                storage::decode_hard_state);
+  expect_frozen("log position", storage::Position{1, {20, 2, 30, 3, 40, 4}, 25, 5},
+                storage::encode_position, storage::decode_position);
+  const std::vector<raft::SnapshotMeta> snapshots = {{2, 1, kSampleTimeUs, sample_membership()}};
+  expect_frozen("snapshot list", snapshots, storage::encode_snapshots, storage::decode_snapshots);
+}
+
+TEST(StoredRecords, SnapshotFraming) {
+  storage::RdbBlock block;
+  storage::RdbEncoder out(block);
+  out.header();
+  storage::encode_snapshot_header(
+      {{2, 1, kSampleTimeUs, sample_membership()}, kSampleShardId, 3, 4, 5, 1}, 6, out);
+  storage::encode_part_piece("part", "piece", out);
+  out.library("code");
+  out.database(7, 8, 9);
+  out.string_entry("key", "value", 10);
+  out.end_mark();
+  expect_frozen("snapshot framing", block.bytes);
+}
+
+TEST(StoredRecords, SmallFilesOfADataDirectory) {
+  const auto scratch = storage::ScratchDirectory::create().value();
+  const std::string path = scratch->path() + "/data";
+  const auto expect_file = [&](const std::string& name) {
+    std::ifstream file(path + "/" + name);
+    std::string text{std::istreambuf_iterator<char>(file), {}};
+    // IDENTITY has its record twice, padded to different sectors.
+    expect_frozen("file " + name, text.substr(0, text.find("\n\n")));
+  };
+  const storage::Identity identity{kSampleShardId, 1, 2, {{1, 2, "a:1@a:2"}}, "digest", true};
+  ASSERT_TRUE(storage::open_data_directory(path, identity));
+  ASSERT_TRUE(storage::rewrite_identity(path, identity));
+  ASSERT_TRUE(storage::mark_log_created(path));
+  expect_file("IDENTITY");
+
+  server::KnownPeers peers = server::KnownPeers::open(path).value();
+  ASSERT_TRUE(peers.learn(2, {3, ""}) && peers.learn(4, {5, "mark"}));
+  expect_file("peers");
+  EXPECT_EQ(server::KnownPeers::open(path).value().all(), peers.all());
+
+  ASSERT_TRUE(server::write_differences(path, {true, 1, "what"}));
+  expect_file("differences");
+  ASSERT_TRUE(server::write_applied_users(path, 1, "users"));
+  expect_file("users");
+}
+
+using SnapshotParts = Shards;
+
+// The archive among the fixtures has all other subcommands of RAFT.SHARD.
+TEST_F(SnapshotParts, OfAReplacedShard) {
+  std::string payload;
+  const std::vector<std::string_view> command = {"RAFT.SHARD", "REPLACED"};
+  server::append_replay_inputs(payload, {kSampleTimeUs, 1, 0});
+  server::append_command(payload, command, 0);
+  t.node.depose();
+  t.node.follow_entry(kSampleTimeUs, payload);
+  t.node.settle();
+  ASSERT_TRUE(t.record().replaced);
+  expect_frozen("replaced shard", t.record().encode());
+}
+
+// A part that a later release adds must be empty at cluster version 1.
+TEST_F(SnapshotParts, AllParts) {
+  t.state().databases().set_cluster_version(1);
+  // The parts contain times, which must not depend on how long the elections have taken.
+  constexpr uint64_t kNowMs = 1'767'225'605'000;
+  run_ms(static_cast<int>(kNowMs - t.node.now_ms()), 1);
+  const Move move(*this, s, t);
+  const std::string session = digits(ask(t, "RAFT.SESSION OPEN"));
+  const std::string library = "#!lua name=one\nredis.register_function('f', function() end)";
+  for (const Words& command :
+       {split("RAFT.ONCE " + session + " 1 INCR {a}"), split("SCRIPT LOAD return"),
+        Words{"FUNCTION", "LOAD", library}, split("CONFIG SET maxmemory-samples 7"),
+        split("ACL SETUSER app on >secret ~app:* &news +get (+set ~other)"),
+        split("RAFT.BACKUP EXPECT location 300")})
+    ASSERT_THAT(call(t.client, command), Not(StartsWith("-")));
+
+  int written = 0;
+  for (storage::SnapshotPart* part : t.state().parts()) {
+    std::string bytes;
+    part->begin_scan([&](std::string_view piece) { bytes += piece; });
+    while (part->advance_scan(100)) continue;
+    if (bytes.empty()) continue;
+    expect_frozen(fmt::format("snapshot part {}", part->name()), bytes);
+    ++written;
+  }
+  EXPECT_EQ(written, 8);
+}
+
+}  // namespace
+}  // namespace raftkv::test

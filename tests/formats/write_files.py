@@ -1,0 +1,215 @@
+"""Writes the data directory and the archive that released_files_test.py reads, and records their digests.
+
+Run it once for each new cluster version, with the build that is released:
+
+    python3 -B -m tests.formats.write_files
+"""
+
+import glob
+import json
+import os
+import re
+import struct
+import subprocess
+import tarfile
+import tempfile
+
+from tests.harness.archiver import Archiver, online
+from tests.harness.cluster import ROOT, SERVER, Cluster, until
+from tests.harness.mixed_cluster import FLAGS, Writer
+from tests.harness.shards import ShardedCluster, shard_state
+from tests.harness.wire import ErrorReply, encode
+from tests.integration.cluster.clock_test import DAY_S, cluster_with_clocks
+from tests.integration.cluster.poison_command_test import POISON, ROOM, address_space, limit_later_processes
+from tests.integration.storage.released_files_test import restored_digests
+
+YEAR_2200_S = 7_258_118_400
+LIBRARY = "#!lua name=%s\nredis.register_function('%s', function(keys) return redis.call('incr', keys[1]) end)"
+ENTRY_KINDS = ("no-op", "commands", "membership", "digest check", "digest verdict", "skip", "clock reset")
+
+
+def run(target, *commands):
+    """Returns the last reply. A command is a tuple, or words separated by spaces."""
+    for command in commands:
+        reply = target.call(*(command.split() if isinstance(command, str) else command))
+        assert not isinstance(reply, ErrorReply), f"{command}: {reply}"
+    return reply
+
+
+def write_every_type(target, prefix):
+    """Each container in its small and in its large encoding."""
+    for size, count in (("small", 3), ("large", 600)):
+        key, numbers = f"{prefix}:{size}", range(1, count + 1)
+        pairs = [word for number in numbers for word in (number, f"m{number}")]
+        run(target, ("SET", f"{key}:string", "text" * count, "EXAT", YEAR_2200_S), ("INCRBY", f"{key}:integer", count))
+        run(target, ("RPUSH", f"{key}:list", *pairs), ("SADD", f"{key}:set", *pairs), ("SADD", f"{key}:intset", *numbers))
+        run(target, ("HSET", f"{key}:hash", *pairs), ("HSET", f"{key}:timed", *pairs), ("ZADD", f"{key}:zset", *pairs))
+        run(target, f"HEXPIREAT {key}:timed {YEAR_2200_S} FIELDS 2 1 2", f"GEOADD {key}:geo 13.4 52.5 here")
+        run(target, ("PFADD", f"{key}:hll", *range(count * 5)), ("BF.INSERT", f"{key}:bloom", "CAPACITY", 4, "ITEMS", *numbers))
+        run(target, ("JSON.SET", f"{key}:json", "$", json.dumps({"list": [*numbers], "real": 1.5, "text": "é", "none": None})))
+        stream = f"{key}:stream"
+        run(target, *(f"XADD {stream} {number}-1 field value" for number in numbers[:150]), f"XADD {stream} IDMP p one * a b")
+        run(target, f"XGROUP CREATE {stream} g 0", f"XREADGROUP GROUP g c COUNT 2 STREAMS {stream} >")
+        run(target, f"XNACK {stream} g FAIL IDS 1 1-1", f"XDEL {stream} 3-1")
+
+
+def write_other_state(target, name):
+    """Sessions, scripts, libraries, users, settings and the records of backups."""
+    session = run(target, "RAFT.SESSION OPEN")
+    script = run(target, ("SCRIPT", "LOAD", f"return redis.call('incr', KEYS[1]) -- {name}"))
+    run(target, ("FUNCTION", "LOAD", LIBRARY % (name, name)), ("ACL", "SETUSER", name, "on", ">secret", "~*", "+get", "(+set ~own)"))
+    run(target, ("RAFT.ONCE", session, 1, "INCR", "{b}once"), ("RAFT.ONCE", session, 2, "EVALSHA", script, 1, "{b}once"))
+    run(target, ("EVAL", "return redis.call('set', KEYS[1], 'script')", 1, "{b}eval"), f"FCALL {name} 1 {{b}}{name}")
+    run(target, f"CONFIG SET maxmemory-samples {len(name)} notify-keyspace-events Kl", f"RAFT.BACKUP EXPECT {name} 0")
+
+
+def write_rare_records(cluster):
+    """Records that remove state, a transaction, an expiry and an eviction."""
+    write_other_state(cluster, "removed")
+    run(cluster, "FUNCTION FLUSH", "SCRIPT FLUSH")
+    write_other_state(cluster, "removed")
+    run(cluster, "FUNCTION DELETE removed", "ACL DELUSER removed", "RAFT.BACKUP END removed")
+    run(cluster, ("RAFT.SESSION", "CLOSE", run(cluster, "RAFT.SESSION OPEN")), "SET evicted 1", "RAFT.EVICT allkeys evicted")
+    with cluster.wait_leader().connect() as connection:
+        run(connection, "MULTI", "SELECT 1000", "SET a 1", "FLUSHDB", "SET b 2", "SWAPDB 1000 1001", "EXEC")
+    run(cluster, "SET expired 1 PX 1")
+    until(lambda: int(cluster.wait_leader().info("stats")["expired_keys"]) > 0, 10, "the key expires")
+
+
+def log_digest(cluster):
+    """Has the cluster log its digest, which a replay verifies. Returns the index of that check."""
+    leader = cluster.wait_leader()
+    before = int(leader.raft()["raft_last_index"])
+    run(leader, "RAFT.BACKUP DIGEST")
+    return until(lambda: (index := int(leader.raft()["raft_digest_last_ok_index"])) > before and index, 30, "a digest")
+
+
+def reset_clock(cluster):
+    (node,) = cluster.nodes
+    node.kill()
+    node.set_clock(DAY_S)
+    cluster.start()
+    run(cluster, "SET tomorrow 1")
+    node.set_clock(0)
+    until(lambda: "back by" in str(cluster.call("RAFT.RESETCLOCK")), 10, "the leader notices the wrong time")
+    run(cluster, "RAFT.RESETCLOCK CONFIRM")
+
+
+def entry_kinds(node, first):
+    """Reads the log in the format of docs/reference/archive-format.md."""
+    kinds = set()
+    while records := run(node, ("RAFT.BACKUP", "LOG", first, 1 << 20))[3]:
+        while records:
+            _, index, _, _, kind, length = struct.unpack_from("<QQQQII", records)
+            kinds.add(ENTRY_KINDS[kind if kind < 3 else 2 + records[40]])
+            first, records = index + 1, records[40 + length :]
+    return kinds
+
+
+def write_data_directory(out):
+    """A snapshot and the log after it, as kill -9 leaves them. Returns the indexes of the logged digests."""
+    cluster = cluster_with_clocks(0)
+    cluster.flags += [*FLAGS, "--digest_interval_s=0", "--maxmemory=0", "--flush_keep_s=0"]
+    with cluster:
+        (node,) = cluster.nodes
+        write_every_type(cluster, "snapshot")
+        write_other_state(cluster, "early")
+        run(node, "SAVE")
+        snapshot = int(node.raft()["raft_snapshot_index"])
+        steps = (
+            lambda: reset_clock(cluster),  # first: with the simulated clock, RocksDB cannot recover a long log
+            lambda: write_every_type(cluster, "log"),
+            lambda: Writer(cluster, seed=1, first_database=1).round(node),
+            lambda: write_rare_records(cluster),
+            lambda: write_other_state(cluster, "late"),
+            lambda: run(cluster, "RAFT.MEMBERS ADD 2 127.0.0.1:1 127.0.0.1:2 NOPROMOTE", "RAFT.MEMBERS REMOVE 2"),
+        )
+        indexes = [(step(), log_digest(cluster))[1] for step in steps]
+        run(cluster, "SET last write")
+        assert int(node.raft()["raft_snapshot_index"]) == snapshot, "a later snapshot would hide the log"
+        assert entry_kinds(node, snapshot + 1) == set(ENTRY_KINDS) - {"skip"}
+        node.kill()
+        pack(node.data_dir, out, "data")
+    return indexes
+
+
+def write_poisoned_directory(out):
+    """A node has skipped a poison command. It is killed before the slow snapshot that follows replaces that log."""
+    cluster = Cluster(1, ["--maxmemory=0", "--digest_interval_s=0", "--snapshot_write_bytes=64KiB"])
+    (node,) = cluster.nodes
+    limit_later_processes(node, 64 << 30)
+    with cluster:
+        limit_later_processes(node, address_space(node) + ROOM)
+        run(cluster, "SETRANGE ballast 2000000 x", POISON)
+        node.kill()
+        while not (advice := re.search(r"--skip_command=[\d:]+", node.log_tail(1000))):
+            node.start().process.wait(60)
+        node.flags.append(advice.group())
+        cluster.start()
+        run(cluster, "SET after 1")
+        index = int(node.raft()["raft_commit_index"])
+        run(cluster, "SET records-the-commit 1")
+        assert "skip" in entry_kinds(node, 1)
+        node.kill()
+        assert not glob.glob(node.data_dir + "/snapshots/*.rdb"), "a snapshot hides the log"
+        pack(node.data_dir, out, "poison")
+    return index
+
+
+def catch_up(archiver, sharded):
+    for shard in sharded.shards.values():
+        (folder,) = until(lambda shard=shard: glob.glob(f"{archiver.directory}/*Z-{shard.shard_id()}"), 60, "a new archive")
+        archiver.wait_for(int(shard.wait_leader().raft()["raft_commit_index"]), folder)
+
+
+def write_archive(out):
+    """An import, then a cluster that grows to three shards and shrinks to two. Returns the directory of each shard."""
+    with ShardedCluster(1, nodes=1, flags=["--digest_interval_s=0"]) as sharded:
+        first = sharded.shards[1]
+        with Archiver(first, os.path.join(first.home, "archive")) as archiver:
+            batch = ("RAFT.IMPORT", "APPLY", "token", 1, "done", encode("SET", "imported", 1))
+            run(first, "RAFT.IMPORT BEGIN token source:6379", batch, "RAFT.IMPORT END token")
+            write_every_type(first, "before")
+            write_other_state(first, "early")
+            for number in (2, 3):
+                sharded.add(number)
+            catch_up(archiver, sharded)
+            sharded.change("rebalance")
+            write_every_type(sharded, "after")
+            write_other_state(sharded, "late")
+            catch_up(archiver, sharded)
+            online(first, "backup", "verify", archiver.directory)
+            sharded.change("remove", 3)
+            until(lambda: shard_state(sharded.shards[3])["keys"] == 0, 30, "the cleanup ends")
+            del sharded.shards[3]
+            for shard in sharded.shards.values():
+                log_digest(shard)
+            catch_up(archiver, sharded)
+        folders = sorted(glob.glob(archiver.directory + "/*Z-*"))
+        for folder in folders:
+            assert len(archiver.periods(folder)) == len(glob.glob(folder + "/*.rdb")) == 1, "a restore must replay the whole log"
+        pack(archiver.directory, out, "archive")
+    return [os.path.relpath(folder, first.home) for folder in folders]
+
+
+def pack(directory, out, name):
+    with tarfile.open(f"{out}/{name}.tar.xz", "x:xz") as tar:
+        tar.add(directory, name)
+
+
+def main():
+    version = re.search(r"cluster version (\d+)", subprocess.check_output([SERVER, "--version"], text=True)).group(1)
+    out = os.path.join(ROOT, "tests", "fixtures", f"version-{version}")
+    os.makedirs(out, exist_ok=True)
+    with tempfile.TemporaryDirectory() as home:
+        os.environ["RAFTKV_TEST_DIR"] = home  # the archive records its location
+        restores = [["data", "--before_index", index + 1] for index in write_data_directory(out)]
+        restores += [["poison", "--before_index", write_poisoned_directory(out) + 1], ["archive"]]
+        restores += [[folder] for folder in write_archive(out)]
+        digests = {" ".join(map(str, restore)): restored_digests(out, home, *restore) for restore in restores}
+    with open(f"{out}/digests.json", "x") as file:
+        print(json.dumps(digests, indent=2), file=file)
+
+
+if __name__ == "__main__":
+    main()
