@@ -8,7 +8,7 @@ import tempfile
 import unittest
 
 from tests.harness.archiver import offline
-from tests.harness.cluster import BUILD_DIR, ROOT, Cluster, main
+from tests.harness.cluster import BUILD_DIR, ROOT, Cluster, main, until
 
 RELEASES = sorted(glob.glob(os.path.join(ROOT, "tests", "fixtures", "version-*")))
 
@@ -23,10 +23,12 @@ def unpack(release, home, name):
 
 
 def restored_digests(release, home, name, *flags):
-    """One digest for each shard. The restore also verifies the digests that the log contains."""
+    """One digest for each shard."""
     with tempfile.TemporaryDirectory(dir=home) as out:
         result = offline("restore", unpack(release, home, name), "--out", f"{out}/restored.rdb", *flags)
     assert result["ok"], result
+    if name == "data":  # each of these restores ends at a digest that the running node has logged
+        assert result["compared_index"] == result["index"], result
     return [file["digest"] for file in result.get("shards", [result])]
 
 
@@ -47,6 +49,8 @@ class ReleasedFiles(unittest.TestCase):
             unpack(release, node.home, "data")
             with self.subTest(release=release), cluster, node.connect() as client:
                 self.assertEqual(f"version-{node.raft()['raft_cluster_version']}", os.path.basename(release))
+                # The node computes the digests that its log asks for, and compares them with the logged results.
+                until(lambda node=node: node.raft()["raft_digest_last_ok_index"] != "0", 30, "a logged digest is verified")
                 self.assertEqual(node.raft()["raft_digest_mismatches"], "0")
                 self.assertEqual(client.call("GET", "last"), b"write")
                 for prefix in ("snapshot", "log"):
