@@ -138,8 +138,9 @@ void diagnose_voters(const ClusterStatus& cluster, std::vector<Finding>& all) {
     all.push_back({Severity::kNote, Rule::kAlone, 0,
                    fmt::format("{} is the only member, although its --cluster flag lists {} nodes.",
                                node_name(cluster.self), cluster.listed_nodes),
-                   "--cluster applies only when a node first starts. Start the other nodes with "
-                   "--join and empty data directories, then run 'raftkv-cli members add'."});
+                   fmt::format("--cluster applies only when a node first starts. Start the other "
+                               "nodes with --join and empty data directories, then run '{}'.",
+                               members_command(cluster, "add"))});
   }
   if (voters % 2 == 0 && voters != 0) {
     all.push_back(
@@ -441,6 +442,12 @@ void compare_members(const ClusterStatus& cluster, std::vector<Finding>& all) {
   compare_releases(members, all);
   diagnose_flushes(members, all);
   diagnose_backup(cluster, all);
+}
+
+std::string members_command(const ClusterStatus& cluster, std::string_view verb) {
+  const std::string command = fmt::format("raftkv-cli members {}", verb);
+  if (cluster.shard.phase == ShardPhase::kSingle) return command;
+  return fmt::format("{} --shard {}", command, cluster.shard.number);
 }
 
 std::string node_name(uint64_t id) {

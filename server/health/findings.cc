@@ -115,7 +115,7 @@ Finding no_quorum_finding(const ClusterStatus& cluster, const Quorum& quorum) {
   // --force_new_cluster beside a running voter would cause a split brain.
   for (const MemberStatus* voter : voters) {
     if (has_lost_data(*voter) || diagnose_waiting_replacement(cluster, *voter)) continue;
-    if (auto cause = known_cause(*voter)) {
+    if (auto cause = known_cause(cluster, *voter)) {
       cause->severity = Severity::kError;
       cause->what = fmt::format("No quorum: {} {}", cause->what, effect);
       return *cause;
@@ -309,7 +309,7 @@ std::vector<Finding> diagnose_missing_members(const ClusterStatus& cluster, cons
   std::vector<Finding> found;
   for (const MemberStatus* member : quorum.silent) {
     auto cause = diagnose_waiting_replacement(cluster, *member);
-    if (!cause) cause = known_cause(*member);
+    if (!cause) cause = known_cause(cluster, *member);
     found.push_back(cause.value_or(silent_member_finding(cluster, *member)));
   }
   std::ranges::stable_sort(found, {}, [&cluster](const Finding& one) {
@@ -341,8 +341,9 @@ Finding awaiting_founders_finding(const ClusterStatus& cluster) {
                   node_name(cluster.self), cluster.awaited_founders),
       fmt::format("{}To bootstrap a new cluster, every node in --cluster must be running with the "
                   "same --cluster list. If the cluster already exists, start this node with "
-                  "--join, then run 'raftkv-cli members add' or 'raftkv-cli members replace'.",
-                  down.empty() ? "" : fmt::format("Start {}. ", node_names(down))),
+                  "--join, then run '{}' or '{}'.",
+                  down.empty() ? "" : fmt::format("Start {}. ", node_names(down)),
+                  members_command(cluster, "add"), members_command(cluster, "replace")),
       cluster.awaited_founders};
 }
 
@@ -356,8 +357,9 @@ std::optional<Finding> diagnose_not_a_member(const ClusterStatus& cluster) {
   if (cluster.own_state == MembershipState::kWaiting) {
     return Finding{Severity::kWarning, Rule::kWaiting, cluster.self,
                    fmt::format("{} is waiting to be added to a cluster.", node_name(cluster.self)),
-                   "Run 'raftkv-cli members add' (this node's log shows the full command). If you "
-                   "have already run it, the leader cannot reach this node's peer port."};
+                   fmt::format("Run '{}' (this node's log shows the full command). If you have "
+                               "already run it, the leader cannot reach this node's peer port.",
+                               members_command(cluster, "add"))};
   }
   if (cluster.own_state == MembershipState::kRemoved) {
     return Finding{Severity::kError, Rule::kRemoved, cluster.self,
@@ -409,23 +411,11 @@ std::string cluster_summary_text(const ClusterStatus& cluster, size_t spare) {
   return summary_text(cluster, Quorum(cluster), spare) + limit + restore_window_text(cluster);
 }
 
-// Node IDs repeat in each shard, so each members command in `advice` has to select the shard.
-void add_shard_flag(std::string& advice, uint32_t shard) {
-  constexpr std::string_view kCommand = "raftkv-cli members ";
-  for (size_t at = advice.find(kCommand); at != std::string::npos; at = advice.find(kCommand, at)) {
-    at = std::min(advice.find_first_of(" '", at + kCommand.size()), advice.size());
-    advice.insert(at, fmt::format(" --shard {}", shard));
-  }
-}
-
 }  // namespace
 
 std::vector<Finding> findings(const ClusterStatus& cluster) {
   OwnFindings own = diagnose_own_shard(cluster);
   std::vector<Finding> all = std::move(own.all);
-  if (cluster.shard.phase != ShardPhase::kSingle) {
-    for (Finding& one : all) add_shard_flag(one.advice, cluster.shard.number);
-  }
   if (!own.is_member) return all;
   diagnose_other_shards(cluster, all);
   std::ranges::stable_sort(all, std::ranges::greater(), &Finding::severity);

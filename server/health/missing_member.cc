@@ -36,7 +36,7 @@ bool was_rolled_back(const MemberStatus& member) {
   return member.report && member.report->rolled_back;
 }
 
-Finding rolled_back_finding(const MemberStatus& member) {
+Finding rolled_back_finding(const ClusterStatus& cluster, const MemberStatus& member) {
   return {
       Severity::kWarning, Rule::kRolledBack, member.id,
       fmt::format("{} has stopped because its data directory is an outdated copy: writes that the "
@@ -44,8 +44,8 @@ Finding rolled_back_finding(const MemberStatus& member) {
                   node_name(member.id)),
       fmt::format("Start the node with its most recent data directory, if that still exists. "
                   "Otherwise, add the node back as a new member with an empty directory: "
-                  "raftkv-cli members replace --id {}",
-                  member.id)};
+                  "{} --id {}",
+                  members_command(cluster, "replace"), member.id)};
 }
 
 std::string advice_on_silence(const ClusterStatus& cluster, const MemberStatus& member) {
@@ -72,7 +72,8 @@ std::string advice_on_silence(const ClusterStatus& cluster, const MemberStatus& 
   if (learner != cluster.members.end()) {
     return fmt::format("{}, unless {} is replacing it.", action, node_name(learner->id));
   }
-  return action + ". If the node is permanently lost, run 'raftkv-cli members replace'.";
+  return fmt::format("{}. If the node is permanently lost, run '{}'.", action,
+                     members_command(cluster, "replace"));
 }
 
 }  // namespace
@@ -96,9 +97,9 @@ std::optional<Finding> diagnose_waiting_replacement(const ClusterStatus& cluster
   return Finding{
       Severity::kWarning, Rule::kReplacement, member.id,
       fmt::format("{} is waiting to join at {}'s address.", node_name(id), node_name(member.id)),
-      fmt::format("To finish the replacement, run: raftkv-cli members replace --id {} --new_id {} "
-                  "--client {} --peer {}",
-                  member.id, id, member.address, member.peer_address)};
+      fmt::format("To finish the replacement, run: {} --id {} --new_id {} --client {} --peer {}",
+                  members_command(cluster, "replace"), member.id, id, member.address,
+                  member.peer_address)};
 }
 
 std::optional<Finding> diagnose_hanging_disk(const MemberStatus& member) {
@@ -112,10 +113,10 @@ std::optional<Finding> diagnose_hanging_disk(const MemberStatus& member) {
       "Check that disk (dmesg, iostat). The node resumes automatically when the write completes."};
 }
 
-std::optional<Finding> known_cause(const MemberStatus& member) {
+std::optional<Finding> known_cause(const ClusterStatus& cluster, const MemberStatus& member) {
   if (auto disk = diagnose_hanging_disk(member)) return disk;
   if (auto refused = diagnose_failed_handshake(member)) return refused;
-  if (was_rolled_back(member)) return rolled_back_finding(member);
+  if (was_rolled_back(member)) return rolled_back_finding(cluster, member);
   // A node that can't store a new term does not answer its leader, but still sends reports.
   const bool reports = member.report && member.silent_us < kRecentReportUs && !is_down(member);
   if (reports && member.report->disk_full)

@@ -5,6 +5,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "server/health/findings.h"
@@ -33,7 +34,7 @@ std::optional<Finding> diagnose_hanging_disk(const MemberStatus& member);
 // The finding for a member that reports a full disk, or deleted files.
 Finding unwritable_disk_finding(uint64_t id, const NodeReport& report, bool leads);
 // Why a member does not answer; nothing if this node can't tell.
-std::optional<Finding> known_cause(const MemberStatus& member);
+std::optional<Finding> known_cause(const ClusterStatus& cluster, const MemberStatus& member);
 // The finding for an unfinished replacement: a node that is not a member yet runs at the address of
 // `member`. Else nullopt.
 std::optional<Finding> diagnose_waiting_replacement(const ClusterStatus& cluster,
@@ -54,6 +55,9 @@ uint64_t clients_max(const NodeReport& report);
 std::string shard_phase_text(const ShardStatus& shard);
 // "100 slots (0-99)". Many ranges are left out.
 std::string slots_text(const SlotSet& slots);
+
+// "raftkv-cli members add". Node IDs repeat in each shard, so with shards it includes --shard.
+std::string members_command(const ClusterStatus& cluster, std::string_view verb);
 
 // "n3"
 std::string node_name(uint64_t id);
