@@ -86,9 +86,10 @@ void cluster_myid(LocalContext& context) {
       cluster_node_name(context.host.cluster.shard_id(), context.host.cluster.self_id()));
 }
 
-// The name of a shard is made with the id 0, which no member has.
+// Clients expect 40 digits, also from a node that is still waiting for bootstrap.
 void cluster_myshardid(LocalContext& context) {
-  context.reply.bulk(cluster_node_name(context.host.cluster.shard_id(), 0));
+  const std::string& id = context.host.cluster.shard_id();
+  context.reply.bulk(id.empty() ? std::string(40, '0') : id);
 }
 
 void cluster_keyslot(LocalContext& context) {
@@ -386,8 +387,8 @@ std::span<const CommandSpec> cluster_subcommands() {
        .keys = {},
        .local = cluster_myshardid,
        .group = "cluster",
-       .summary = "Returns the name of this node's shard. "
-                  "All members of a shard return the same name.",
+       .summary =
+           "Returns the ID of this node's shard, which is also shown as raft_shard_id in INFO.",
        .since = "7.2.0",
        .complexity = "O(1)"},
       {.name = "keyslot",

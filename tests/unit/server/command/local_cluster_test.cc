@@ -186,13 +186,11 @@ TEST(ClusterNodes, GivesThisNodeTheSlotsWithoutALeader) {
       ElementsAre(testing::EndsWith(" myself,master - 0 0 5 connected 0-16383"), replica, replica));
 }
 
-TEST(ClusterMyshardid, IsTheSameOnAllNodesAndNoNodesName) {
+TEST(ClusterMyshardid, IsTheShardIdOrZerosBeforeBootstrap) {
   LocalWorld world;
-  const std::string shard = reply_body(world.run({"CLUSTER", "MYSHARDID"}));
-  EXPECT_EQ(shard.size(), 40u);
-  for (uint64_t id = 1; id <= 5; ++id) EXPECT_NE(shard, name_of(world, id));
-  world.host.status_field.id = 2;
-  EXPECT_EQ(reply_body(world.run({"CLUSTER", "MYSHARDID"})), shard);
+  EXPECT_EQ(reply_body(world.run({"CLUSTER", "MYSHARDID"})), world.host.shard_id_field);
+  world.host.shard_id_field.clear();
+  EXPECT_EQ(reply_body(world.run({"CLUSTER", "MYSHARDID"})), std::string(40, '0'));
 }
 
 TEST(ClusterMyid, IsTheNameThatOthersSee) {
