@@ -104,7 +104,7 @@ Result<> RestoreOutput::write(OfflineState& state, const std::string& shard_id) 
     if (!job.advance(kStep)) std::this_thread::sleep_for(std::chrono::milliseconds(1));
     print_progress("keys written", job.keys_done(), job.keys_total());
   }
-  if (job.state() == State::kFailed) return make_error(ErrorCode::kIo, job.error());
+  if (job.state() == State::kFailed) return std::unexpected(job.error());
   return {};
 }
 

@@ -166,7 +166,7 @@ void SnapshotJob::poll_writer() {
   }
 }
 
-void SnapshotJob::fail(std::string error) {
+void SnapshotJob::fail(Error error) {
   if (state_ == State::kScanning) abandon_scans();
   state_ = State::kFailed;
   error_ = std::move(error);

@@ -12,6 +12,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "storage/data/databases.h"
 #include "storage/snapshot/rdb/rdb_encoder.h"
 #include "storage/snapshot/snapshot_header.h"
@@ -56,7 +57,7 @@ class SnapshotJob {
   // nothing is left to do here, or the writer has no room and will call on_progress when it has.
   bool advance(size_t entries);
   State state() const { return state_; }
-  const std::string& error() const { return error_; }
+  const Error& error() const { return error_; }
   SnapshotId id() const { return id_; }
 
   // When a command changes a key that is not written yet, the job must write the old value first.
@@ -98,7 +99,7 @@ class SnapshotJob {
   void end_scan();
   void submit_block();
   void poll_writer();
-  void fail(std::string error);
+  void fail(Error error);
 
   data::Databases& databases_;
   const SnapshotJobOptions options_;
@@ -107,7 +108,7 @@ class SnapshotJob {
   uint64_t keys_done_ = 0;
   uint64_t bytes_submitted_ = 0;
   State state_ = State::kScanning;
-  std::string error_;
+  Error error_;
   RdbBlock block_;
   uint32_t database_ = 0;                      // the database of the last record in the file
   std::deque<PartScan> parts_;                 // parts that are not completely written yet

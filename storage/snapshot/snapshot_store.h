@@ -94,7 +94,7 @@ class SnapshotWriter {
   virtual void abandon() = 0;  // soon leads to kAbandoned, unless the file has ended before
 
   virtual State state() const = 0;
-  virtual std::string error() const = 0;
+  virtual Error error() const = 0;
   virtual uint64_t bytes_written() const = 0;
 };
 

@@ -78,7 +78,7 @@ class SnapshotThread final : public SnapshotWriter {
     const std::lock_guard lock(mutex_);
     return state_;
   }
-  std::string error() const override {
+  Error error() const override {
     const std::lock_guard lock(mutex_);
     return error_;
   }
@@ -94,7 +94,7 @@ class SnapshotThread final : public SnapshotWriter {
     {
       const std::lock_guard lock(mutex_);
       state_ = !outcome ? State::kFailed : done ? State::kDone : State::kAbandoned;
-      if (!outcome) error_ = outcome.error().text;
+      if (!outcome) error_ = outcome.error();
       queue_.clear();
     }
     wake_owner();
@@ -211,7 +211,7 @@ class SnapshotThread final : public SnapshotWriter {
   bool finishing_ = false;
   bool abandoned_ = false;
   State state_ = State::kWriting;
-  std::string error_;
+  Error error_;
 
   std::thread thread_;
 };

@@ -112,7 +112,7 @@ void write(Databases& databases, const std::string& path) {
     if (job.state() == SnapshotJob::State::kScanning)
       longest = std::max(longest, seconds_since(slice));
   }
-  if (job.state() == SnapshotJob::State::kFailed) fail(job.error());
+  if (job.state() == SnapshotJob::State::kFailed) fail(job.error().text);
   fmt::print(stderr, "{} keys, {} bytes in {:.3f} s, longest slice of 1000 keys {:.2f} ms\n",
              job.keys_done(), job.bytes_written(), seconds_since(begun), 1000 * longest);
 }

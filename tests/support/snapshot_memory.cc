@@ -43,7 +43,7 @@ class SnapshotMemoryWriter final : public SnapshotWriter {
   size_t copied_bytes() const override { return backlog_; }
   size_t queue_bytes() const override { return options_.queue_bytes; }
   State state() const override { return state_; }
-  std::string error() const override { return error_; }
+  Error error() const override { return error_; }
   uint64_t bytes_written() const override { return bytes_.size(); }
 
   void submit(RdbBlock block) override {

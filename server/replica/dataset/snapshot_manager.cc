@@ -147,7 +147,7 @@ bool SnapshotManager::advance(Consensus& consensus, StateMachine& state, uint64_
     return false;
   }
   if (job_->state() == storage::SnapshotJob::State::kFailed) {
-    failed(job_->error());
+    failed(job_->error().text);
     return false;
   }
   return more;

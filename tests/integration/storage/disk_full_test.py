@@ -256,6 +256,28 @@ class DiskFull(unittest.TestCase):
             cluster.wait_all()
             self.check(cluster, written)
 
+    def test_an_import_that_does_not_fit_fails_temporarily(self):
+        with SmallDisks(1, flags=ONE_LEADER) as cluster:
+            node, written = cluster.nodes[0], {}
+            self.write(cluster, written, "before")
+            for i in range(32):
+                self.assertEqual(cluster.call("SET", f"large{i}", os.urandom(1 << 20)), "OK")
+            dump = os.path.join(cluster.home, "dump.rdb")
+            exported = cluster.run_cli("export", "--out", dump)
+            self.assertEqual(exported.returncode, 0, exported)
+            node.kill()
+            take_the_room(node, 16 << 20)
+            node.data_dir += "-imported"
+            node.flags.append(f"--import_rdb={dump}")
+            node.start()
+            until(lambda: not node.alive(), 60, "the node exits")
+            self.assertRegex(node.log_tail(), "could not write .*snapshots")
+            self.assertEqual(node.process.returncode, os.EX_TEMPFAIL, node.log_tail())
+            self.assertTrue(resize(node, cluster.disk_bytes))
+            node.start()
+            cluster.wait_all()
+            self.check(cluster, written)
+
     def test_an_export_needs_only_the_room_for_its_snapshot(self):
         with SmallDisks(1, flags=ONE_LEADER) as cluster:
             node, written = cluster.nodes[0], {}

@@ -208,7 +208,7 @@ TEST(SnapshotDirectory, ADirectoryThatCanNotBeWrittenToShowsAsFailure) {
   const auto writer = store->write(id_of(5, 1), {});
   wait_for_end(*writer);
   EXPECT_EQ(writer->state(), SnapshotWriter::State::kFailed);
-  EXPECT_THAT(writer->error(), HasSubstr("could not create"));
+  EXPECT_THAT(writer->error().text, HasSubstr("could not create"));
   writer->submit(block("too late"));
   writer->finish();
   EXPECT_EQ(writer->state(), SnapshotWriter::State::kFailed);
@@ -232,7 +232,7 @@ TEST(SnapshotDirectory, AFullDiskShowsAsFailureAndLeavesNothing) {
   ASSERT_EQ(setrlimit(RLIMIT_FSIZE, &old), 0);
   (void)std::signal(SIGXFSZ, old_handler);
   EXPECT_EQ(writer->state(), SnapshotWriter::State::kFailed);
-  EXPECT_THAT(writer->error(), HasSubstr("could not write"));
+  EXPECT_THAT(writer->error().text, HasSubstr("could not write"));
   EXPECT_TRUE(std::filesystem::is_empty(dir / "snapshots"));
   write_file(*store, id_of(5, 1), "fine again");
 }
@@ -371,7 +371,7 @@ TEST(SnapshotMemory, FaultsComeWhenTheyAreAskedFor) {
   const auto writer = store.write(id_of(5, 1), {});
   writer->submit(block("x"));
   EXPECT_EQ(writer->state(), SnapshotWriter::State::kFailed);
-  EXPECT_EQ(writer->error(), "disk full");
+  EXPECT_EQ(writer->error().text, "disk full");
   write_file(store, id_of(5, 1), "abc");
   EXPECT_FALSE(store.damage(id_of(5, 1), 3, 0));
   EXPECT_TRUE(store.damage(id_of(5, 1), 1, 0));

@@ -317,7 +317,7 @@ TEST(Snapshot, ADiskThatFailsEndsItAndTheNextOneIsWhole) {
     store.fail_next_write("disk full");
     finish(job);
     EXPECT_EQ(job.state(), State::kFailed);
-    EXPECT_EQ(job.error(), "disk full");
+    EXPECT_EQ(job.error().text, "disk full");
   }
   EXPECT_FALSE(keyspace.scan_active(data::ScanKind::kSnapshot));
   while (databases.work_slice(100)) {
