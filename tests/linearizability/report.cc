@@ -65,28 +65,28 @@ std::string violation_text(const Violation& violation) {
 }
 
 std::string violation_json(const Violation& violation) {
-  using Json = nlohmann::ordered_json;
+  using OrderedJson = nlohmann::ordered_json;
   const History& history = *violation.whole.history;
-  Json keys = Json::array();
+  OrderedJson keys = OrderedJson::array();
   for (const uint32_t key : violation.whole.keys) keys.push_back(history.keys[key]);
-  Json operations = Json::array();
+  OrderedJson operations = OrderedJson::array();
   for (const Entry& entry : violation.core) {
     const Operation& operation = *entry.operation;
-    Json one = {{"line", operation.line},
-                {"client", operation.client},
-                {"call", operation.call},
-                {"return", nullptr},
-                {"operation", command_text(history, operation, true)},
-                {"saw", reply_text(history, operation)}};
+    OrderedJson one = {{"line", operation.line},
+                       {"client", operation.client},
+                       {"call", operation.call},
+                       {"return", nullptr},
+                       {"operation", command_text(history, operation, true)},
+                       {"saw", reply_text(history, operation)}};
     if (operation.returned != kNever) one["return"] = operation.returned;
     operations.push_back(std::move(one));
   }
-  const Json object = {{"keys", std::move(keys)},
-                       {"reason", explain(violation)},
-                       {"violated_at", violation.at},
-                       {"minimal", violation.minimal},
-                       {"operations", std::move(operations)}};
-  return object.dump(-1, ' ', false, Json::error_handler_t::replace);
+  const OrderedJson object = {{"keys", std::move(keys)},
+                              {"reason", explain(violation)},
+                              {"violated_at", violation.at},
+                              {"minimal", violation.minimal},
+                              {"operations", std::move(operations)}};
+  return object.dump(-1, ' ', false, OrderedJson::error_handler_t::replace);
 }
 
 }  // namespace raftkv::linearizability
