@@ -311,8 +311,10 @@ TEST_F(JsonCommands, PatternsAreChargedForTheirWork) {
   };
   EXPECT_EQ(get(any_of_patterns("^x", 17)), R"(["a777"])");
   EXPECT_EQ(get(any_of_patterns("^x", 66)), R"(["a777"])");
+#ifndef __SANITIZE_ADDRESS__  // the budget is CPU time, and RE2 is much slower with that allocator
   store('[' + json_repeated(R"("user1234",)", 19'999) + R"("a777"])");
   EXPECT_EQ(get(R"($[?match(@,'\\p{L}{1,20}777')])"), R"(["a777"])");
+#endif
   store(R"(["a"])");
   EXPECT_THAT(get(any_of_patterns(R"(\\pL{900})", 1)), HasSubstr("too expensive"));
   EXPECT_THAT(get(any_of_patterns(json_repeated(R"(\\pL|)", 2000), 1)), HasSubstr("too expensive"));
