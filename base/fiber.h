@@ -19,11 +19,13 @@
 #endif
 
 // Without noipa, GCC may assume that a function preserves the registers that its body does not use,
-// although another stack runs before it returns. Clang makes no such assumption.
+// although another stack runs before it returns. Clang makes no such assumption, but would turn the
+// call after __builtin_setjmp() into a tail call, which frees the frame with the saved registers.
 #if __has_cpp_attribute(gnu::noipa)
 #define RAFTKV_SWITCHES_STACKS gnu::noipa, gnu::no_sanitize("address", "thread")
 #else
-#define RAFTKV_SWITCHES_STACKS gnu::noinline, clang::no_sanitize("address", "thread")
+#define RAFTKV_SWITCHES_STACKS \
+  gnu::noinline, clang::disable_tail_calls, clang::no_sanitize("address", "thread")
 #endif
 
 namespace raftkv {
