@@ -445,9 +445,10 @@ void compare_members(const ClusterStatus& cluster, std::vector<Finding>& all) {
 }
 
 std::string members_command(const ClusterStatus& cluster, std::string_view verb) {
-  const std::string command = fmt::format("raftkv-cli members {}", verb);
-  if (cluster.shard.phase == ShardPhase::kSingle) return command;
-  return fmt::format("{} --shard {}", command, cluster.shard.number);
+  std::string command = fmt::format("raftkv-cli members {}", verb);
+  if (cluster.shard.phase != ShardPhase::kSingle)
+    command += fmt::format(" --shard {}", cluster.shard.number);
+  return command;
 }
 
 std::string node_name(uint64_t id) {
