@@ -17,14 +17,25 @@ constexpr uint64_t kRecentReportUs = 1'500'000;
 // --disk_stall_ms, so that the cause is known when a leader steps down.
 constexpr uint64_t kDiskHangsUs = 1'500'000;
 
+std::string advice_on_lost_data(const ClusterStatus& cluster, const MemberStatus& member) {
+  return fmt::format(
+      "Start the node with its most recent data directory, if that still exists. Otherwise, add "
+      "the node back as a new member with an empty directory: {} --id {}",
+      members_command(cluster, "replace"), member.id);
+}
+
 // The finding for a member whose peer handshake fails; else nullopt.
-std::optional<Finding> diagnose_failed_handshake(const MemberStatus& member) {
+std::optional<Finding> diagnose_failed_handshake(const ClusterStatus& cluster,
+                                                 const MemberStatus& member) {
   const PeerError& error = member.last_error;
   if (!error.is_refusal()) return std::nullopt;
   std::string advice = error.advice.empty()
                            ? "The nodes will reconnect automatically once the problem is fixed."
                            : error.advice + ".";
   advice[0] = static_cast<char>(std::toupper(static_cast<unsigned char>(advice[0])));
+  // The handshake's advice does not select the shard. A named node is replaced automatically.
+  if (error.code == PeerError::Code::kLostData && error.node == member.id && member.name.empty())
+    advice = advice_on_lost_data(cluster, member);
   return Finding{Severity::kWarning, Rule::kRefused, member.id,
                  fmt::format("{} is running, but the peer handshake fails ({}).",
                              node_name(member.id), error.text),
@@ -42,10 +53,7 @@ Finding rolled_back_finding(const ClusterStatus& cluster, const MemberStatus& me
       fmt::format("{} has stopped because its data directory is an outdated copy: writes that the "
                   "node acknowledged are missing.",
                   node_name(member.id)),
-      fmt::format("Start the node with its most recent data directory, if that still exists. "
-                  "Otherwise, add the node back as a new member with an empty directory: "
-                  "{} --id {}",
-                  members_command(cluster, "replace"), member.id)};
+      advice_on_lost_data(cluster, member)};
 }
 
 std::string advice_on_silence(const ClusterStatus& cluster, const MemberStatus& member) {
@@ -115,7 +123,7 @@ std::optional<Finding> diagnose_hanging_disk(const MemberStatus& member) {
 
 std::optional<Finding> known_cause(const ClusterStatus& cluster, const MemberStatus& member) {
   if (auto disk = diagnose_hanging_disk(member)) return disk;
-  if (auto refused = diagnose_failed_handshake(member)) return refused;
+  if (auto refused = diagnose_failed_handshake(cluster, member)) return refused;
   if (was_rolled_back(member)) return rolled_back_finding(cluster, member);
   // A node that can't store a new term does not answer its leader, but still sends reports.
   const bool reports = member.report && member.silent_us < kRecentReportUs && !is_down(member);

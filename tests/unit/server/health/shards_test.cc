@@ -170,6 +170,10 @@ TEST_F(ShardHealth, AMembersCommandInAdviceSelectsTheShard) {
   EXPECT_THAT(findings(cluster),
               testing::Contains(testing::Field(
                   &Finding::advice, HasSubstr("run 'raftkv-cli members replace --shard 2'."))));
+  cluster.members[2].last_error = {PeerError::Code::kLostData, 3};
+  EXPECT_THAT(findings(cluster),
+              testing::Contains(testing::Field(
+                  &Finding::advice, HasSubstr("raftkv-cli members replace --shard 2 --id 3"))));
 }
 
 TEST_F(ShardHealth, AShardWithSlotsNeedsEachBackupThatAnotherShardHas) {
