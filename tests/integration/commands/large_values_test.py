@@ -3,7 +3,7 @@ must not slow down other clients."""
 
 import time
 
-from tests.harness.cluster import ClusterTestCase, main, until
+from tests.harness.cluster import TIME_FACTOR, ClusterTestCase, main, until
 from tests.harness.wire import encode
 
 MB = 1_000_000
@@ -27,6 +27,8 @@ class UnreadReplies(OneNode):
     def test_replies_that_nobody_reads_take_no_memory(self):
         self.grow("big", MB)
         before = self.node.resident_bytes()
+        # Copies of the replies would take 200 MB. Resident memory also includes the shadow memory of a sanitizer.
+        limit = (60 if TIME_FACTOR == 1 else 150) * MB
         commands = {
             "reads": [("GET", "big")],
             "writes": [("GETEX", "big", "EX", "1000")],
@@ -38,7 +40,7 @@ class UnreadReplies(OneNode):
                 connection.send_raw(b"".join(encode(*command) for command in some) * 200)
                 time.sleep(0.3)
                 self.assertEqual(self.node.call("STRLEN", "big"), MB)
-                self.assertLess(self.node.resident_bytes() - before, 60 * MB)
+                self.assertLess(self.node.resident_bytes() - before, limit)
 
 
 class LargeValues(OneNode):
