@@ -1,5 +1,6 @@
 #include "server/command/stream/ids.h"
 
+#include <fmt/compile.h>
 #include <fmt/format.h>
 
 #include <cerrno>
@@ -74,7 +75,7 @@ StreamId bound_of(ArgReader& in, std::string_view text, RangeEnd end) {
 }
 
 std::string id_text(StreamId id) {
-  return fmt::format("{}-{}", id.ms, id.seq);
+  return fmt::format(FMT_COMPILE("{}-{}"), id.ms, id.seq);
 }
 
 void reply_id(DataContext& context, StreamId id) {

@@ -158,11 +158,10 @@ const char* validate_add(StreamId last, std::optional<StreamId> id, Args fields)
   return bytes > Stream::kEntryBytesMax ? "ERR Elements are too large to be stored" : nullptr;
 }
 
-void add(Stream::Editor& stream, StreamId id, Args fields) {
+void add(Stream::Editor& stream, Stream::Head head, StreamId id, Args fields) {
   data::NewEntry entry(stream);
   for (size_t i = 0; i < fields.size(); i += 2) entry.add({fields[i], fields[i + 1]});
   stream.add(id, entry);
-  Stream::Head head = stream.head();
   head.last_id = id;
   ++head.entries_added;
   stream.set_head(head);
@@ -188,12 +187,12 @@ void xadd(DataContext& context) {
       message->name = data::StreamProducers::idempotent_id_from_content(fields);
     if (!options.id && reply_if_duplicate(context, data::view_of<Stream>(entry), *message)) return;
   }
-  const StreamId last = data::view_of<Stream>(entry).head().last_id;
-  const auto id = next_id(options, last, context.to_unix(context.clock.now));
-  if (const char* error = validate_add(last, id, fields)) return context.reply.error(error);
+  const Stream::Head head = data::view_of<Stream>(entry).head();
+  const auto id = next_id(options, head.last_id, context.to_unix(context.clock.now));
+  if (const char* error = validate_add(head.last_id, id, fields)) return context.reply.error(error);
   notify_value_set(context, EventClass::kStream, "xadd", args[1], entry);
   auto stream = context.keyspace.edit<Stream>(args[1]);
-  add(*stream, *id, fields);
+  add(*stream, head, *id, fields);
   if (options.message) record_idempotency_key(context, *stream, *options.message, *id);
   apply_trim(context, *stream, options.trim);
   reply_id(context, *id);

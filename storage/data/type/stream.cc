@@ -82,6 +82,8 @@ bool NewEntry::fits(size_t names, std::string_view next) {
 }
 
 void NewEntry::add(const Stream::Field& field) {
+  constexpr size_t kTypicalBodyBytes = 200;  // spares most entries several reallocations
+  if (fields_ == 0) body_.reserve(kTypicalBodyBytes);
   if (defines_shared_names_) {
     if (shared_ == fields_ && fits(new_shared_names_.size(), field.name)) {
       append_text(new_shared_names_, field.name);
