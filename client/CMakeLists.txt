@@ -8,7 +8,7 @@ raftkv_module(transfer DIRS transfer LINK raftkv_admin raftkv_archive raftkv_res
 # The simulations link these two, too.
 raftkv_module(mover DIRS shards/core LINK raftkv_base fmt::fmt)
 raftkv_module(backup DIRS backup LINK raftkv_transfer ${small_units})
-raftkv_module(tools DIRS bench import migrate shards EXCLUDE "/shards/core/"
+raftkv_module(tools DIRS bench changes import migrate shards EXCLUDE "/shards/core/"
   LINK raftkv_backup raftkv_mover ${small_units})
 raftkv_module(cli DIRS cli EXCLUDE "/cli_main\\.cc$" LINK raftkv_tools ${small_units})
 target_compile_definitions(raftkv_cli PRIVATE RAFTKV_VERSION="${PROJECT_VERSION}")

@@ -4,7 +4,8 @@ target_link_libraries(raftkv_command PRIVATE ${RE2_LIBRARY})
 # GCC vectorizes these loops only at -O3.
 set_source_files_properties(command/bitmap/combine.cc PROPERTIES COMPILE_OPTIONS $<$<CONFIG:Release>:-O3>)
 raftkv_module(lua DIRS lua LINK raftkv_base raftkv_resp PkgConfig::crypto lua_libraries fmt::fmt)
-raftkv_module(replica DIRS replica session LINK raftkv_command raftkv_lua raftkv_raft raftkv_snapshot PROFILE hot)
+raftkv_module(replica DIRS replica session LINK raftkv_command raftkv_lua raftkv_raft raftkv_snapshot absl::inlined_vector
+  PROFILE hot)
 raftkv_module(server DIRS auth cluster health http net peer process proxy recovery sentinel settings
   LINK raftkv_replica raftkv_log raftkv_archive raftkv_tls PkgConfig::libuv PkgConfig::crypto Boost::headers gflags glog::glog
   Threads::Threads UNIT 12)

@@ -51,6 +51,10 @@ jobs:
             run: scripts/build.sh release raftkv-sim && build/raftkv-sim --seeds 10000 --start "$((GITHUB_RUN_NUMBER * 10000))"
           - name: simulator-shards
             run: scripts/build.sh release raftkv-sim && build/raftkv-sim --shards --seeds 10000 --start "$((GITHUB_RUN_NUMBER * 10000))"
+          - name: simulator-changes
+            run: scripts/build.sh release raftkv-sim && build/raftkv-sim --changes --seeds 5000 --start "$((GITHUB_RUN_NUMBER * 5000))"
+          - name: simulator-shards-changes
+            run: scripts/build.sh release raftkv-sim && build/raftkv-sim --shards --changes --seeds 5000 --start "$((GITHUB_RUN_NUMBER * 5000))"
           - name: valkey-suite
             run: scripts/dev/redis_suite.sh --valkey --jobs 2
           - name: model

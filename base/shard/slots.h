@@ -25,6 +25,7 @@ struct SlotRange {
   uint16_t first = 0;
   uint16_t last = 0;
 
+  bool contains(uint16_t slot) const { return first <= slot && slot <= last; }
   friend bool operator==(const SlotRange&, const SlotRange&) = default;
 };
 

@@ -26,6 +26,7 @@ struct Section {
 const std::vector<Section> kSections = {
     {"Inspect the cluster", {status_commands(), doctor_commands(), events_commands()}},
     {"Read and write keys", {key_commands(), bench_commands()}},
+    {"Manage change streams", {changes_commands()}},
     {"Manage members and upgrades", {members_commands(), upgrade_commands()}},
     {"Manage shards", {shards_commands(), reshard_commands()}},
     {"Back up, restore and migrate data",
@@ -60,8 +61,8 @@ Environment:
 constexpr std::string_view kExitCodes =
     "Exit codes:\n"
     "  0: Success.\n"
-    "  1: The command failed, or the key was not found. Only the 'import', 'migrate' and 'shards'\n"
-    "     commands can leave partial changes behind.\n"
+    "  1: The command failed, or the key was not found. Only the 'changes', 'import', 'migrate'\n"
+    "     and 'shards' commands can leave partial changes behind.\n"
     "  2: Usage error.\n"
     "  3: The outcome is unknown. The write may or may not have been applied.\n"
     "  74: The command ran, but its output could not be written.\n";

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/plural.h"
+#include "base/shard/change_rule.h"
 #include "client/import/import_writer.h"
 #include "client/transfer/skipped_data.h"
 #include "storage/archive/shard_files.h"
@@ -112,9 +113,11 @@ Result<ImportCheck> check_import(const std::vector<std::string>& paths) {
   for (size_t i = 0; i < paths.size(); ++i) {
     SkippedData skipped;
     bool is_aof_base = false;
+    bool has_change_rules = false;
     const auto read = read_keys(paths[i], [&](const RdbReader& reader, Item item) {
       shards[i].take(reader, item);
       is_aof_base |= item == Item::kAux && reader.name() == "aof-base" && reader.value() == "1";
+      has_change_rules |= item == Item::kAux && reader.name().ends_with(ChangeRule::kSnapshotPart);
       if (item == Item::kModuleData) skipped.add_module(reader.name());
       if (item == Item::kUnsupportedKey)
         skipped.add_key(reader.value(), reader.key(), reader.database());
@@ -125,8 +128,10 @@ Result<ImportCheck> check_import(const std::vector<std::string>& paths) {
     if (!record) return std::unexpected(fmt::format("{}: {}", paths[i], record.error().text));
     if (record->number != 0) clusters[record->topology.cluster_id].push_back(i);
     records.push_back(*record);
-    check.files.push_back(
-        {.path = paths[i], .is_aof_base = is_aof_base, .unsupported = skipped.text()});
+    check.files.push_back({.path = paths[i],
+                           .is_aof_base = is_aof_base,
+                           .has_change_rules = has_change_rules,
+                           .unsupported = skipped.text()});
   }
   for (const auto& [id, files] : clusters) {
     RAFTKV_TRY(share_slots(files, records, check));

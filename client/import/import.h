@@ -49,9 +49,10 @@ struct ImportFile {
   std::string path;
   // The file of a shard may have stale keys of other slots.
   SlotSet slots = SlotSet::all();
-  bool with_libraries = true;  // all shards have the same ones, so one file is enough
-  bool is_aof_base = false;    // later writes are in the .incr.aof files beside it
-  std::string unsupported{};   // data that RaftKV can't hold, as SkippedData::text(); empty: none
+  bool with_libraries = true;     // all shards have the same ones, so one file is enough
+  bool is_aof_base = false;       // later writes are in the .incr.aof files beside it
+  bool has_change_rules = false;  // which are not imported
+  std::string unsupported{};  // data that RaftKV can't hold, as SkippedData::text(); empty: none
 };
 
 struct ImportCheck {

@@ -7,10 +7,10 @@
 #include <utility>
 
 #include "base/plural.h"
+#include "base/printable_key.h"
 #include "client/transfer/key_writer.h"
 #include "client/transfer/same_value.h"
 #include "client/transfer/skipped_data.h"
-#include "storage/snapshot/rdb/rdb_reader.h"
 
 namespace raftkv::client {
 namespace {
@@ -193,7 +193,7 @@ bool ImportWriter::leave_out_key(std::string_view key, const Error& error) {
   if (error.code != ErrorCode::kErrorReply || !error.text.starts_with("ERR ")) {
     return fail(error.text, error.code == ErrorCode::kOutcomeUnknown);
   }
-  if (refused_keys_++ == 0) first_refusal_ = storage::printable_key(key) + " (" + error.text + ")";
+  if (refused_keys_++ == 0) first_refusal_ = printable_key(key) + " (" + error.text + ")";
   return true;
 }
 
@@ -231,14 +231,14 @@ bool ImportWriter::compare_existing_library(ClusterClient& client, const std::st
   if (same || there->elements.empty()) {
     ++outcome_.libraries;
   } else {
-    outcome_.libraries_existing.push_back(storage::printable_key(name));
+    outcome_.libraries_existing.push_back(printable_key(name));
   }
   return true;
 }
 
 bool ImportWriter::leave_out_library(const std::string& code, const std::string& refusal) {
-  std::string what = fmt::format("library {} was rejected: {}",
-                                 storage::printable_key(library_name(code)), refusal);
+  std::string what =
+      fmt::format("library {} was rejected: {}", printable_key(library_name(code)), refusal);
   // Other errors, such as OOM and NOAUTH, are not about this library.
   if (!refusal.starts_with("ERR ")) return fail(std::move(what), false);
   if (!plan_.skip_unsupported) return fail(what + " (use --skip_unsupported to skip it)", false);

@@ -9,6 +9,7 @@
 
 #include "base/check.h"
 #include "base/plural.h"
+#include "base/printable_key.h"
 #include "client/migrate/by_psync.h"
 #include "client/migrate/by_scan.h"
 #include "client/migrate/fence.h"
@@ -36,6 +37,16 @@ Result<> check_no_libraries(Target& target) {
       "libraries. Delete them with FUNCTION FLUSH. Nothing was changed.");
 }
 
+// FLUSHALL does not empty a cluster that has a change stream. Older releases reply with an error.
+std::string change_stream_advice(Target& target) {
+  const auto list = target.call({"RAFT.CHANGES", "LIST"});
+  if (!list || list->elements.empty()) return "";
+  return fmt::format(
+      "\nThe change stream {} counts as a key. Before a migration, delete its rule with "
+      "'raftkv-cli changes delete' and the stream with DEL. Create it again after the cutover.",
+      printable_key(list->elements[0].elements.at(1).text));
+}
+
 // The cluster would refuse to begin, too, but with the advice to delete its data.
 Result<> check_no_cutover_done(Shards& shards, Target& target) {
   for (Shard& shard : shards) {
@@ -53,8 +64,8 @@ Result<> check_no_cutover_done(Shards& shards, Target& target) {
   return std::unexpected(
       fmt::format("a migration requires an empty cluster, but this cluster contains {}. If you "
                   "have already cut over, the migration is complete and the cluster holds the only "
-                  "current copy of the data. Nothing was changed.",
-                  plural(key_count(*keyspace), "key")));
+                  "current copy of the data. Nothing was changed.{}",
+                  plural(key_count(*keyspace), "key"), change_stream_advice(target)));
 }
 
 // Another address than that of the migration must be a successor, as after a failover.

@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "base/ascii.h"
+#include "base/printable_key.h"
 
 namespace raftkv::client {
 namespace {
@@ -37,7 +38,7 @@ uint32_t database_number(std::string_view text) {
 }
 
 std::string unknown_keys_text(const Arguments& words) {
-  return "could not determine the keys written by " + storage::printable_key(words[0]);
+  return "could not determine the keys written by " + printable_key(words[0]);
 }
 
 // True for replicated commands that are skipped. FUNCTION is one: copy_functions() copies those.
@@ -290,7 +291,7 @@ Result<> StreamApplier::commit_writes(size_t count) {
       migration_.reporter().warn(
           fmt::format("some {} commands fail in RaftKV, so the affected keys are recopied from the "
                       "source instead",
-                      storage::printable_key(write->second->words[0])));
+                      printable_key(write->second->words[0])));
     }
   }
 }

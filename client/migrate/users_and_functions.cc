@@ -9,9 +9,9 @@
 #include <sstream>
 #include <vector>
 
+#include "base/printable_key.h"
 #include "storage/snapshot/rdb/rdb_libraries.h"
 #include "storage/snapshot/rdb/rdb_payload.h"
-#include "storage/snapshot/rdb/rdb_reader.h"
 
 namespace raftkv::client {
 namespace {
@@ -82,7 +82,7 @@ Result<Definitions> read_definitions(Shards& shards, const std::vector<std::stri
       if (all.emplace(name, text).first->second == text) continue;
       return shard.server.error(fmt::format(
           "does not have the same {} as the other primaries: the definition of {} differs{}", kind,
-          storage::printable_key(name), advice));
+          printable_key(name), advice));
     }
   }
   return all;
@@ -133,7 +133,7 @@ Result<> set_user(Target& target, const std::string& name, const std::string& ru
   if (set) return {};
   return std::unexpected(fmt::format(
       "user {} was rejected: {}\nChange the user on the source, or add --skip_user='{}'.",
-      storage::printable_key(name), set.error().text, escape_name(name)));
+      printable_key(name), set.error().text, escape_name(name)));
 }
 
 }  // namespace
@@ -152,7 +152,7 @@ Result<> copy_functions(Shards& shards, Target& target, bool dry_run) {
     if (loaded) continue;
     return std::unexpected(
         fmt::format("library {} was rejected: {} (use --skip_functions to skip all libraries)",
-                    storage::printable_key(name), loaded.error().text));
+                    printable_key(name), loaded.error().text));
   }
   return {};
 }
@@ -185,7 +185,7 @@ Result<> copy_users(Shards& shards, Target& target, const std::set<std::string>&
       reporter.warn(
           fmt::format("user {} was not copied, because the cluster already has a user with that "
                       "name; compare the output of ACL GETUSER on the source and the cluster",
-                      storage::printable_key(name)));
+                      printable_key(name)));
       if (name == "default" && !rules.contains("nopass") && (*ours)[name].contains("nopass")) {
         reporter.warn(
             "WARNING: the source requires a password, but the cluster does not. Before the "
@@ -200,8 +200,7 @@ Result<> copy_users(Shards& shards, Target& target, const std::set<std::string>&
   for (const auto& [name, rules] : *ours) {
     if (theirs->contains(name) || !may_change(name)) continue;
     RAFTKV_TRY(target.call({"ACL", "DELUSER", name}));
-    reporter.warn(fmt::format("deleted user {} from the cluster, because {}",
-                              storage::printable_key(name),
+    reporter.warn(fmt::format("deleted user {} from the cluster, because {}", printable_key(name),
                               skip.names_user(name) ? "that user is now skipped"
                                                     : "that user no longer exists on the source"));
   }

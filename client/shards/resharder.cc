@@ -28,6 +28,7 @@ Result<> Resharder::check(const MovePlan& plan) {
     ShardAdmin& target = **to;
     RAFTKV_TRY(source.refresh());
     RAFTKV_TRY(target.refresh());
+    RAFTKV_TRY(rules_moving_with(source.report().change_rules, move.slots));
     Result<> may = check_clocks_agree(source.report(), target.report());
     if (may) may = check_compatible(target, source);
     incoming_bytes[move.to] += source.report().used_memory /

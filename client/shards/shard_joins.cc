@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "base/plural.h"
+#include "base/printable_key.h"
 #include "base/shard/replacement.h"
 #include "client/shards/grants.h"
 #include "client/shards/readiness.h"
@@ -105,6 +106,18 @@ Result<> check_empty(const ShardAdmin& group) {
                   "already has data, keep the existing nodes as shard 1 and run 'raftkv-cli shards "
                   "add', then 'raftkv-cli shards rebalance'",
                   plural(group.report().keys, "key")));
+}
+
+Result<> check_slots_divisible(const ShardAdmin& group) {
+  const std::vector<ChangeRule>& rules = group.report().change_rules;
+  const auto whole = std::ranges::find(rules, ChangeRule::kAllSlots, &ChangeRule::slots);
+  if (whole == rules.end()) return {};
+  return group.error(fmt::format(
+      "cannot share its slots, because the change stream {} in database {} covers all of them. "
+      "Replace the stream with parts: run 'raftkv-cli changes create' with the same options and "
+      "--parts 16, delete the old rule with 'raftkv-cli changes delete', and switch each reader to "
+      "the parts when it reaches the 'end' event. After that, run 'raftkv-cli shards add'",
+      printable_key(whole->stream), whole->database));
 }
 
 // --- joining -------------------------------------------------------------------------------------
@@ -217,6 +230,7 @@ void describe_data(const ShardAdmin& group, const SlotMap& planned, JoinReport& 
 Result<SlotMap> equal_shares(RaftGroups& groups, bool force) {
   SlotMap slots;
   for (size_t i = 0; i < groups.size(); ++i) {
+    RAFTKV_TRY(check_slots_divisible(groups[i]));
     Result<> may = check_empty(groups[i]);
     if (may && i != 0 && !force) may = check_nothing_overwritten(groups[i], groups[0]);
     if (!may) return std::unexpected(may.error());
@@ -408,6 +422,7 @@ Result<std::string> check_new_shard(ShardAdmin& group, ShardAdmin& first, const 
                                    plural(group.report().keys, "key"),
                                    advice_to_start_empty(group)));
   }
+  RAFTKV_TRY(check_slots_divisible(first));
   RAFTKV_TRY(check_compatible(group, first));
   RAFTKV_TRY(check_same_version(group, first));
   if (!force && group.record().number == 0) RAFTKV_TRY(check_nothing_overwritten(group, first));

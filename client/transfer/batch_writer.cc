@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/printable_key.h"
 #include "base/shard/mover_frames.h"
 #include "client/admin/info_text.h"
 #include "resp/request_parser.h"
@@ -39,7 +40,7 @@ std::string key_of_largest_command(std::string_view commands) {
     const size_t key_at = words[0] == mover_frame::kPatterns ? 3 : 1;
     if (parser.consumed() <= largest || key_at >= words.size()) continue;
     largest = parser.consumed();
-    key = storage::printable_key(words[key_at]);
+    key = printable_key(words[key_at]);
   }
   return key;
 }

@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "base/plural.h"
+#include "base/printable_key.h"
 #include "storage/archive/shard_files.h"
 #include "storage/disk/rename_new.h"
 #include "storage/snapshot/rdb/rdb_file.h"
@@ -253,7 +254,7 @@ class Download {
 }  // namespace
 
 void KeyList::add(std::string_view key) {
-  if (++count <= kNamesMax) names += (count > 1 ? ", " : "") + storage::printable_key(key);
+  if (++count <= kNamesMax) names += (count > 1 ? ", " : "") + printable_key(key);
 }
 
 std::string KeyList::text() const {

@@ -6,13 +6,13 @@
 #include <vector>
 
 #include "base/plural.h"
-#include "storage/snapshot/rdb/rdb_reader.h"
+#include "base/printable_key.h"
 
 namespace raftkv::client {
 
 std::string key_in_database(std::string_view key, uint32_t database) {
   const std::string suffix = database == 0 ? "" : fmt::format(" in database {}", database);
-  return storage::printable_key(key) + suffix;
+  return printable_key(key) + suffix;
 }
 
 void SkippedData::add_key(std::string_view kind, std::string_view key, uint32_t database) {

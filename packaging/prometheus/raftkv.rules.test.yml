@@ -168,6 +168,26 @@ tests:
           - {labels: '{instance="n1", alertname="RaftkvCertificateExpires"}', value: 1}
           - {labels: '{instance="n3", alertname="RaftkvTlsFilesUnusable"}', value: 1}
 
+  - name: one change stream fills up and one drops events, while a node that replays its log reports the past of a third
+    interval: 1m
+    input_series:
+      - {series: 'raftkv_raft_is_leader{job="j", instance="n1"}', values: "1x90"}
+      - {series: 'raftkv_raft_is_leader{job="j", instance="n2"}', values: "0x90"}
+      - {series: 'raftkv_change_stream_backlog_ratio{job="j", instance="n1", stream="fills"}', values: "0.1x10 0.9x20 0x58"}
+      - {series: 'raftkv_change_stream_dropped_events_total{job="j", instance="n1", stream="drops"}', values: "0x10 50x79"}
+      - {series: 'raftkv_change_stream_dropped_events_total{job="j", instance="n2", stream="drops"}', values: "0x10 50x79"}
+      - {series: 'raftkv_change_stream_backlog_ratio{job="j", instance="n1", stream="well"}', values: "0.7x90"}
+      - {series: 'raftkv_change_stream_backlog_ratio{job="j", instance="n2", stream="well"}', values: "0.7x10 1x15 0.7x63"}
+      - {series: 'raftkv_change_stream_dropped_events_total{job="j", instance="n1", stream="well"}', values: "9x90"}
+      - {series: 'raftkv_change_stream_dropped_events_total{job="j", instance="n2", stream="well"}', values: "9x10 4x15 9x63"}
+    promql_expr_test:
+      - expr: count by (stream, alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{stream="fills", alertname="RaftkvChangeStreamBacklog"}', value: 1}
+          - {labels: '{stream="drops", alertname="RaftkvChangeStreamDroppedEvents"}', value: 1}
+      - {expr: ALERTS, eval_time: 80m, exp_samples: []}
+
   - name: a cluster gets shards, a new node of shard 1 knows nothing yet, and shard 3 is removed
     interval: 1m
     input_series:

@@ -100,7 +100,26 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} is refusing writes with OOM errors"
-          description: "Delete data, or increase --maxmemory on all nodes."
+          description: "Delete data, or increase --maxmemory on all nodes. A full change stream with KEEP also causes OOM errors; run 'raftkv-cli doctor' to check."
+
+      - alert: RaftkvChangeStreamBacklog
+        # All nodes report each stream. A lagging node may still report an old backlog.
+        expr: max by (job, shard, db, stream) (raftkv_change_stream_backlog_ratio and on (job, instance) raftkv_raft_is_leader == 1) >= 0.8
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "unacknowledged events fill {{ $value | humanizePercentage }} of the change stream {{ $labels.stream }} in {{ $labels.job }}"
+          description: "A full stream drops events or, with KEEP, refuses writes. Run 'raftkv-cli changes list' to find the slowest consumer group."
+
+      - alert: RaftkvChangeStreamDroppedEvents
+        # The counter is replicated. It falls back while a node replays its log, which increase() would count as new drops.
+        expr: >-
+          max by (job, shard, db, stream) (raftkv_change_stream_dropped_events_total)
+          > min_over_time((max by (job, shard, db, stream) (raftkv_change_stream_dropped_events_total))[1h:1m])
+        labels: {severity: warning}
+        annotations:
+          summary: "the change stream {{ $labels.stream }} in {{ $labels.job }} has dropped unacknowledged events in the last hour"
+          description: "Resynchronize the consumers that received a 'gap' event, and increase MAXBYTES or use KEEP."
 
       - alert: RaftkvDataDiffered
         expr: increase(raftkv_digest_mismatches_total[1h]) > 0 or increase(raftkv_digest_undecided_total[1h]) > 0

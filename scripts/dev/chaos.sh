@@ -2,7 +2,7 @@
 # Runs a cluster of real processes under load, injects faults, and then checks the replies that clients got.
 #
 #   scripts/dev/chaos.sh [--minutes M] [--nodes 5] [--faults LIST] [--seed S] [--dir DIR] [--netns]
-#                    [--eviction] [--secure] [--backup] [--shards] [--tsan] [--keep] [-- server flags]
+#                    [--eviction] [--secure] [--backup] [--shards] [--no_witness] [--tsan] [--keep] [-- server flags]
 #
 #   --minutes M     minutes of load with faults; default 2
 #   --faults LIST   some of kill,pause,partition,slow,disk,members,clock,transfer,rolling; default all. disk
@@ -16,6 +16,7 @@
 #   --backup        an archiver runs, and 20 restores must have the digests that the cluster had
 #   --shards        shards of three nodes are added, rebalanced and removed meanwhile. The faults are then
 #                   kill,pause,partition,slow,transfer,rolling,mover,mover_apart,apart,password,replace,backup
+#   --no_witness    no change streams; by default they report all keys, and are compared with the history
 #   --tsan          build and run the programs with ThreadSanitizer; the servers use I/O threads
 #   --upgrade_from P  begin with the server P, and upgrade from it: see upgrade.sh
 #   --keep          keep that folder also after a PASS
@@ -28,13 +29,15 @@ set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
 
 preset=release
+old_server=""
 options=()
 while (($#)); do
   case "$1" in
     --) break ;;
     -h | --help) usage; exit 0 ;;
     --tsan) preset=tsan ;;
-    --upgrade_from*) export RAFTKV_RELEASE=next; options+=("$1") ;;
+    --upgrade_from) old_server="${2:-}"; options+=("$1") ;;
+    --upgrade_from=*) old_server="${1#*=}"; options+=("$1") ;;
     *) options+=("$1") ;;
   esac
   shift
@@ -50,4 +53,9 @@ fi
 export RAFTKV_BUILD_DIR
 RAFTKV_BUILD_DIR="$(build_dir)"
 ensure_binaries
+cluster_version() { "$1" --version | grep -o 'cluster version [0-9]*'; }
+if [[ -n "$old_server" && "$(cluster_version "$old_server")" == "$(cluster_version "$RAFTKV_BUILD_DIR/raftkv-server")" ]]; then
+  say "Both releases have the same cluster version, so the upgrade goes to raftkv-server-next"
+  export RAFTKV_RELEASE=next
+fi
 exec_python tests.chaos.chaos "${options[@]}" "$@"

@@ -50,6 +50,15 @@ check safe definitions
 check reached definitions NEVER=ok_without_shard_1
 check reached definitions ANSWER_UNSETTLED
 
+check safe change_rules
+check reached change_rules NEVER=rule_moves_back
+check reached change_rules NEVER=range_is_split SET_ON_FOREIGN_SLOTS
+check reached change_rules NEVER=range_is_split HANDOFF_SPLITS_RANGE
+check reached change_rules NEVER=serves_with_wrong_rule IMPORT_DROPS_RULE
+check reached change_rules NEVER=serves_with_wrong_rule HANDOFF_IGNORES_RULE
+check reached change_rules NEVER=serves_with_wrong_rule HANDOFF_IGNORES_EPOCH
+check reached change_rules NEVER=serves_with_wrong_rule KEEP_FOREIGN_RULE
+
 check safe identity
 check reached identity NEVER=copy_serves
 check reached identity NEVER=replacement_is_undone

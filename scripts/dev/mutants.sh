@@ -16,7 +16,7 @@
 # from copies, and are linked before the libraries of build/. A mutant is caught if a seed fails that passes without
 # the patch: by a check of the simulator or of the code itself, by contradictory replies to clients, or because there
 # is no progress in time. A mistake that seeds reach too seldom names a unit test instead, in a line
-# "Test: PROGRAM FILTER" of its patch.
+# "Test: PROGRAM FILTER" of its patch. A line "Flags: --shards --changes" gives flags to the simulator.
 #
 # Exit code 0: all were caught; 1: at least one survived, does not apply or does not build.
 set -euo pipefail
@@ -68,10 +68,12 @@ fi
 
 # head_of NAME: the text before the patch. wrong_of NAME: its first part, the mistake, in one line. rule_of NAME:
 # its second part, the rule that the mistake breaks, in one line. test_of NAME: its unit test, if any.
+# flags_of NAME: its flags for the simulator.
 head_of() { awk '/^(diff|---) / { exit } { print }' "$mutants_dir/$1.patch"; }
 wrong_of() { head_of "$1" | awk '/^Breaks: / { exit } NF { printf "%s%s", s, $0; s = " " }'; }
 test_of() { head_of "$1" | sed -n 's/^Test: //p'; }
-rule_of() { head_of "$1" | awk '/^Test: / { next } /^Breaks: / { on = 1; sub(/^Breaks: /, "") } on && NF { printf "%s%s", s, $0; s = " " }'; }
+flags_of() { head_of "$1" | sed -n 's/^Flags: //p'; }
+rule_of() { head_of "$1" | awk '/^(Test|Flags): / { next } /^Breaks: / { on = 1; sub(/^Breaks: /, "") } on && NF { printf "%s%s", s, $0; s = " " }'; }
 
 for name in "${names[@]}"; do
   [[ -n "$(wrong_of "$name")" && -n "$(rule_of "$name")" ]] ||
@@ -147,7 +149,7 @@ use_program() {
 }
 run_seeds() {
   local from="${start:-$(awk -v name="$1" '$1 == name { print $2 }' "$remembered")}"
-  "$dir/raftkv-sim" --seeds "$seeds" --start "${from:-1}" --jobs "$jobs" --enough "$enough"
+  "$dir/raftkv-sim" "${flags[@]}" --seeds "$seeds" --start "${from:-1}" --jobs "$jobs" --enough "$enough"
 }
 # remember_seed NAME SEED
 remember_seed() {
@@ -172,6 +174,7 @@ for name in "${names[@]}"; do
   verdict=""
   as=""
   read -r test_program filter <<<"$(test_of "$name")"
+  read -ra flags <<<"$(flags_of "$name")"
   use_program "${test_program:-raftkv-sim}"
   if ! patch_copies "$name" >"$log" 2>&1; then
     verdict="does not apply"
@@ -198,8 +201,8 @@ for name in "${names[@]}"; do
     verdict="$(sed -nE 's/^([0-9]+) seeds, ([0-9]+) failed.*/\2 of \1/p' "$log")"
     first="$(awk '$1 == "raftkv-sim" && $2 == "--seed" { print $3; exit }' "$log")"
     [[ -n "$verdict" && -n "$first" ]] || die "raftkv-sim failed without a seed, see $log"
-    "$build/raftkv-sim" --seed "$first" >"$dir/control.log" 2>&1 ||
-      die "seed $first fails without a mutant, too: raftkv-sim --seed $first --verbose"
+    "$build/raftkv-sim" "${flags[@]}" --seed "$first" >"$dir/control.log" 2>&1 ||
+      die "seed $first fails without a mutant, too: raftkv-sim --seed $first --verbose ${flags[*]}"
     if ((remember)); then remember_seed "$name" "$first"; fi
     as="$(head -1 "$log")"
     caught=$((caught + 1))

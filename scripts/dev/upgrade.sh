@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Upgrades a cluster under the load and the faults of chaos.sh: forward, back, forward, finish. The new release is
-# raftkv-server-next, which is this tree with one more cluster version.
+# this tree. If the old release has the same cluster version, it is raftkv-server-next, which has one more.
 #
 #   scripts/dev/upgrade.sh [--from COMMIT] [options of chaos.sh]
 #
@@ -25,7 +25,7 @@ if [[ -z "${RAFTKV_OLD_SERVER:-}" && -n "$from" ]]; then
   old="$ROOT/build-old/$commit"
   mkdir -p "$old"
   git -C "$ROOT" archive "$commit" | tar -x -C "$old"
-  "$old/scripts/build.sh" dev raftkv-server
-  RAFTKV_OLD_SERVER="$old/build-dev/raftkv-server"
+  "$old/scripts/build.sh" release raftkv-server
+  RAFTKV_OLD_SERVER="$old/build/raftkv-server"
 fi
 exec "$ROOT/scripts/dev/chaos.sh" --upgrade_from "${RAFTKV_OLD_SERVER:-$(build_dir)/raftkv-server}" "$@"

@@ -8,6 +8,7 @@
 #include <map>
 
 #include "base/plural.h"
+#include "base/printable_key.h"
 #include "server/command/info/info.h"
 #include "server/health/rules.h"
 
@@ -122,6 +123,45 @@ void diagnose_backup(const ClusterStatus& cluster, std::vector<Finding>& all) {
                plural(backup.gaps, "gap"), duration_text(*backup.continuous_s * 1'000'000)),
            "Run 'raftkv-cli backup list' to see which time ranges can be restored."});
     }
+  }
+}
+
+std::optional<Finding> diagnose_change_stream(const ChangeStreamStatus& stream) {
+  constexpr double kBacklogRatioMax = 0.8;
+  constexpr uint64_t kRecentDropS = 3600;
+  const std::string name = printable_key(stream.rule.stream);
+  const std::string dropped = fmt::format(
+      "has dropped {}, most recently {} ago.", plural(stream.dropped, "unacknowledged event"),
+      duration_text(stream.dropped_age_s.value_or(0) * 1'000'000));
+  const bool dropped_recently = stream.dropped_age_s && *stream.dropped_age_s < kRecentDropS;
+  // A trim may free much more than it has to, which shortens the backlog of a stuck group.
+  if (stream.backlog_ratio() >= kBacklogRatioMax || stream.has_unread_gap) {
+    const std::string effect =
+        stream.refuses_writes() ? "The stream is full, so writes to its keys are refused."
+        : stream.rule.keep      ? "Writes to its keys will be refused when the stream is full."
+        : stream.has_unread_gap ? "The stream " + dropped
+                                : "Events will be dropped when the stream is full.";
+    return Finding{Severity::kWarning, Rule::kChangeStream, 0,
+                   fmt::format("The consumer group {} is {} behind on the change stream {}. {}",
+                               printable_key(stream.slowest_group), plural(stream.backlog, "event"),
+                               name, effect),
+                   "Check that the group's consumers are running and acknowledge their events. If "
+                   "the group is no longer used, remove it with XGROUP DESTROY. To increase "
+                   "MAXBYTES, set the rule again with all of its options."};
+  }
+  if (!dropped_recently) return std::nullopt;
+  return Finding{Severity::kWarning, Rule::kChangeStream, 0,
+                 fmt::format("The change stream {} {}", name, dropped),
+                 "Resynchronize the consumers that received a 'gap' event. To increase MAXBYTES or "
+                 "add KEEP, set the rule again with all of its options. This warning clears an "
+                 "hour after the last dropped event."};
+}
+
+void diagnose_change_streams(const ClusterStatus& cluster, std::vector<Finding>& all) {
+  // Without a leader, no consumer can make progress.
+  if (cluster.leader == 0) return;
+  for (const ChangeStreamStatus& stream : cluster.change_streams) {
+    if (auto finding = diagnose_change_stream(stream)) all.push_back(*std::move(finding));
   }
 }
 
@@ -442,6 +482,7 @@ void compare_members(const ClusterStatus& cluster, std::vector<Finding>& all) {
   compare_releases(members, all);
   diagnose_flushes(members, all);
   diagnose_backup(cluster, all);
+  diagnose_change_streams(cluster, all);
 }
 
 std::string members_command(const ClusterStatus& cluster, std::string_view verb) {

@@ -47,6 +47,7 @@ struct ClusterStatus {
   EnrollmentStatus enrollment{};
   VersionStatus versions{};
   BackupsStatus backups{};
+  std::vector<ChangeStreamStatus> change_streams{};
   std::string import_source{};  // empty unless the cluster is in import mode
   ShardStatus shard{};
   std::vector<ShardLink> shard_links{};  // this shard first; empty until a leader has reported

@@ -324,9 +324,11 @@ uint64_t HealthMonitor::write_wait_us(const raft::Status& status) {
 }
 
 bool HealthMonitor::lacks_memory() {
-  const auto& errors = host_.node.stats().errors;
-  const auto found = errors.find("OOM");
-  return memory_errors_.update(found == errors.end() ? 0 : found->second, now_us_, kLacksMemoryUs);
+  const Stats& stats = host_.node.stats();
+  const auto found = stats.errors.find("OOM");
+  const uint64_t errors = found == stats.errors.end() ? 0 : found->second;
+  return memory_errors_.update(errors - std::min(errors, stats.change_stream_refusals), now_us_,
+                               kLacksMemoryUs);
 }
 
 bool HealthMonitor::drops_clients() {
@@ -495,6 +497,7 @@ ClusterStatus HealthMonitor::cluster() const {
   result.awaited_founders = process_.awaited_founders;
   result.versions = host_.cluster.versions();
   result.backups = host_.persistence.backups();
+  result.change_streams = host_.dataset.change_streams();
   result.import_source = host_.dataset.import_source();
   result.shard = host_.dataset.shard();
   result.shard_links = shard_links_;

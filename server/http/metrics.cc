@@ -3,9 +3,11 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <functional>
 #include <iterator>
 #include <vector>
 
+#include "base/printable_key.h"
 #include "server/command/core/version.h"
 #include "server/command/info/info.h"
 #include "server/stats/shard_status.h"
@@ -117,6 +119,31 @@ void write_links(const std::vector<PeerLink>& links, MetricsText& text) {
         [](const PeerLink& link) { return static_cast<double>(link.round_trip_us) / 1e6; });
 }
 
+void write_change_streams(const std::vector<ChangeStreamStatus>& streams, MetricsText& text) {
+  const auto write = [&](std::string_view name, std::string_view help, auto member) {
+    if (!streams.empty()) text.begin(name, name.ends_with("_total") ? "counter" : "gauge", help);
+    for (const ChangeStreamStatus& stream : streams) {
+      text.value(name,
+                 fmt::format("{},db=\"db{}\"", label("stream", escaped_key(stream.rule.stream)),
+                             stream.rule.database),
+                 static_cast<double>(std::invoke(member, stream)));
+    }
+  };
+  write("change_stream_bytes", "Memory used by the events in the change stream.",
+        &ChangeStreamStatus::bytes);
+  write("change_stream_events_total", "Events appended to the change stream.",
+        &ChangeStreamStatus::last_number);
+  write("change_stream_backlog_events",
+        "Number of events by which the slowest consumer group is behind.",
+        &ChangeStreamStatus::backlog);
+  write("change_stream_backlog_ratio",
+        "Fraction of MAXBYTES used by the backlog of the slowest consumer group.",
+        &ChangeStreamStatus::backlog_ratio);
+  write("change_stream_dropped_events_total",
+        "Events dropped before every consumer group had acknowledged them.",
+        &ChangeStreamStatus::dropped);
+}
+
 void write_tls(const TlsStatus& tls, MetricsText& text) {
   text.single_gauge("tls_plain_clients", "Client connections that do not use TLS.",
                     static_cast<double>(tls.plain_clients));
@@ -216,6 +243,7 @@ std::string metrics_text(Host& host, const ProcessStatus& process) {
     write_shard_health(shard, host.cluster.shard_links(), text);
   text.single_gauge("disk_free_bytes", "Free space on the disk that contains the data directory.",
                     static_cast<double>(process.disk_free_bytes));
+  write_change_streams(host.dataset.change_streams(), text);
   write_links(process.links, text);
   write_tls(process.tls, text);
   write_syncs(host.persistence.disk(), process.sync_us, text);

@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/printable_key.h"
 #include "server/recovery/hidden_keys.h"
 #include "storage/snapshot/rdb/rdb_file.h"
 #include "storage/snapshot/rdb/rdb_reader.h"
@@ -94,18 +95,18 @@ class DumpReader {
       case RdbReader::Item::kAux:
         return load_aux_field(reader.name(), reader.value());
       case RdbReader::Item::kUnsupportedKey:
-        return fmt::format("key {}: RaftKV cannot store keys {}. {}",
-                           storage::printable_key(reader.key()), reader.value(), kSkipAdvice);
+        return fmt::format("key {}: RaftKV cannot store keys {}. {}", printable_key(reader.key()),
+                           reader.value(), kSkipAdvice);
       case RdbReader::Item::kModuleData:
         return fmt::format("RaftKV does not support data from module {}. {}",
-                           storage::printable_key(reader.name()), kSkipAdvice);
+                           printable_key(reader.name()), kSkipAdvice);
       default:
         return "";
     }
   }
 
   std::string load_key(const RdbReader& reader) {
-    const auto key = [&reader] { return storage::printable_key(reader.key()); };
+    const auto key = [&reader] { return printable_key(reader.key()); };
     if (reader.database() >= options_.databases) {
       return fmt::format(
           "key {} is in database {}, but --databases={} allows only databases 0 to {}", key(),
@@ -120,7 +121,7 @@ class DumpReader {
 
   std::string load_aux_field(std::string_view name, std::string_view value) {
     if (!name.ends_with(UserTable::kName) && !name.ends_with(SharedSettings::kName) &&
-        !name.ends_with(ShardState::kName)) {
+        !name.ends_with(ShardState::kName) && !name.ends_with(ChangeRules::kName)) {
       // The header only tells the time of a shard's data, and a file of Redis has none.
       std::ignore = header_.take(name, value);
       return "";
@@ -137,6 +138,15 @@ class DumpReader {
     auto settings = SharedSettings::decode(parts[std::string(SharedSettings::kName)]);
     if (!settings) return "invalid settings: " + settings.error().text;
     dump_.settings = *std::move(settings);
+    auto rules = ChangeRules::decode(parts[std::string(ChangeRules::kName)]);
+    if (!rules) return "invalid change streams: " + rules.error().text;
+    if (!rules->empty() && options_.cluster_version < kChangeStreamsVersion) {
+      return fmt::format(
+          "the file contains change streams, which require cluster version {}; "
+          "remove --max_cluster_version",
+          kChangeStreamsVersion);
+    }
+    dump_.change_rules = *std::move(rules);
     auto shard = ShardRecord::decode(parts[std::string(ShardState::kName)]);
     if (!shard) return "invalid shard record: " + shard.error().text;
     if (shard->is_alone()) return "";
@@ -144,7 +154,7 @@ class DumpReader {
       shard->data_time_ms = static_cast<int64_t>(header->meta.time_us / 1000) - header->unix_epoch;
     shard->detached = true;
     shard->replaced = false;
-    dump_.shard.restore(drop_hidden_keys(*std::move(shard), dump_.databases));
+    dump_.shard.restore(drop_hidden_keys(*std::move(shard), dump_.databases, dump_.change_rules));
     return "";
   }
 

@@ -10,6 +10,7 @@
 #include "base/error.h"
 #include "server/recovery/import_libraries.h"
 #include "server/recovery/import_rdb.h"
+#include "server/replica/state/change_rules.h"
 #include "server/replica/state/shard_state.h"
 #include "server/replica/state/shared_settings.h"
 #include "server/replica/state/user_table.h"
@@ -34,9 +35,10 @@ class ProgressTimer {
 struct Dump {
   data::Databases databases;
   ImportedLibraries libraries{};
-  // Only an RDB file that RaftKV has written contains users and replicated settings.
+  // Only an RDB file that RaftKV has written contains users, replicated settings and rules.
   UserTable users{};
   SharedSettings settings{};
+  ChangeRules change_rules{};
   // Of the file of a shard. It is detached: other shards may have taken its slots since, even if
   // the cluster has its old id.
   ShardState shard{};

@@ -21,11 +21,12 @@ void keep_only_slots(const SlotSet& slots, data::Keyspace& keyspace) {
 
 }  // namespace
 
-ShardRecord drop_hidden_keys(ShardRecord record, data::Databases& databases) {
+ShardRecord drop_hidden_keys(ShardRecord record, data::Databases& databases, ChangeRules& rules) {
   if (const SlotSet owned = record.owned(); owned != SlotSet::all()) {
     std::vector<uint32_t> numbers;
     databases.for_each([&](uint32_t number, const data::Keyspace&) { numbers.push_back(number); });
     for (const uint32_t number : numbers) keep_only_slots(owned, databases.at(number));
+    rules.keep_only(owned, databases.undo());
   }
   record.cleaning = false;
   record.importing = {};

@@ -3,12 +3,14 @@
 #pragma once
 
 #include "base/shard/topology.h"
+#include "server/replica/state/change_rules.h"
 #include "storage/data/databases.h"
 
 namespace raftkv::server {
 
-// Deletes the keys of slots that `record` does not own. Returns the record without its import and
-// its trim. Blocks; the undo log must not be recording.
-[[nodiscard]] ShardRecord drop_hidden_keys(ShardRecord record, data::Databases& databases);
+// Deletes the keys and rules of slots that `record` does not own. Returns the record without its
+// import and its trim. Blocks; the undo log must not be recording.
+[[nodiscard]] ShardRecord drop_hidden_keys(ShardRecord record, data::Databases& databases,
+                                           ChangeRules& rules);
 
 }  // namespace raftkv::server

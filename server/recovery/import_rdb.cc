@@ -40,8 +40,9 @@ Result<> write_snapshot(const ImportRdbOptions& options, const storage::Snapshot
     progress.notify_one();
   };
   LibraryTable libraries(dump.libraries.all());
-  storage::SnapshotJob job(dump.databases, **directory, header, job_options,
-                           {&libraries, &dump.users, &dump.settings, &dump.shard});
+  storage::SnapshotJob job(
+      dump.databases, **directory, header, job_options,
+      {&libraries, &dump.users, &dump.settings, &dump.shard, &dump.change_rules});
   ProgressTimer timer;
   using State = storage::SnapshotJob::State;
   for (uint64_t seen = 0; job.state() == State::kScanning || job.state() == State::kWriting;) {

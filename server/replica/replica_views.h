@@ -56,6 +56,9 @@ class ReplicaDatasetView final : public DatasetView {
     return replica_->state().in_import_mode() ? replica_->state().import().source() : "";
   }
   ShardStatus shard() const override;
+  std::vector<ChangeStreamStatus> change_streams() const override {
+    return replica_->state().change_streams(replica_->consensus().log_now_ms());
+  }
   EventClasses notified_events() const override { return replica_->state().settings().events; }
 
  private:

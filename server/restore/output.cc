@@ -10,6 +10,7 @@
 #include <filesystem>
 #include <thread>
 
+#include "base/printable_key.h"
 #include "storage/disk/rename_new.h"
 #include "storage/disk/sync_directory.h"
 #include "storage/snapshot/rdb/rdb_file.h"
@@ -71,7 +72,7 @@ Result<> RestoreOutput::copy_keys_to(data::Databases& databases) const {
     const auto item = RAFTKV_TRY(reader.next());
     if (item == storage::RdbReader::Item::kEnd) return {};
     if (item == storage::RdbReader::Item::kKey && !storage::store_key(reader, databases))
-      return Failure(fmt::format("duplicate key {}", storage::printable_key(reader.key())));
+      return Failure(fmt::format("duplicate key {}", printable_key(reader.key())));
   }
 }
 

@@ -199,7 +199,8 @@ struct StagedFile {
 
   Result<> stage(std::unique_ptr<OfflineState> state) {
     StateMachine& machine = state->machine;
-    machine.shard().restore(drop_hidden_keys(record, machine.databases()));
+    machine.shard().restore(drop_hidden_keys(record, machine.databases(), machine.change_rules()));
+    rules = machine.change_rules().within(SlotSet::all());
     file.keys = machine.databases().size();
     file.shard = record.is_alone() ? 0 : record.number;
     file.gained_time_ms = record.topology.slots.newest(record.owned()).handoff_ms;
@@ -209,6 +210,7 @@ struct StagedFile {
   RestoreOutput output;
   RestoredFile file;
   ShardRecord record;
+  std::vector<ChangeRule> rules;  // of the staged file
   std::string shard_id;
   int64_t epoch_us = 0;
 };
@@ -379,9 +381,12 @@ class SlotRestore {
       RAFTKV_TRY(part.stage(std::move(state)));
     }
     auto state = RAFTKV_TRY(load(sources.back(), result));
-    std::ignore = drop_hidden_keys(result.record, state->machine.databases());
-    for (const StagedFile& part : parts)
-      RAFTKV_TRY(part.output.copy_keys_to(state->machine.databases()));
+    data::Databases& databases = state->machine.databases();
+    std::ignore = drop_hidden_keys(result.record, databases, state->machine.change_rules());
+    for (const StagedFile& part : parts) {
+      RAFTKV_TRY(part.output.copy_keys_to(databases));
+      state->machine.change_rules().set(part.rules, databases.undo());
+    }
     result.record = final_record(archives);
     result.file.slots = result.record.restored;
     result.file.warnings = warnings_;

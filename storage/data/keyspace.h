@@ -123,6 +123,8 @@ class Keyspace {
 
   // The live entry of `key`, or null. This may count as an access of the key (access_meter.h).
   const Entry* find(std::string_view key, Clock& clock) const;
+  // The entry of `key`, even if it is due, or null. This is never an access of the key.
+  const Entry* find_stored(std::string_view key) const;
   // A hint that these keys will be looked up soon: their memory is fetched in parallel.
   void prefetch(std::span<const std::string_view> keys) const;
 
@@ -152,8 +154,9 @@ class Keyspace {
 
   // Deletes the key. True if it existed, even if it had expired.
   bool erase(std::string_view key);
-  // Deletes the key if its expiry is <= now. True if it did.
-  bool erase_if_due(std::string_view key, TimeMs now);
+  // Deletes the key if its expiry is <= now. True if it did. `on_expired`, which may be empty, is
+  // called before the deletion.
+  bool erase_if_due(std::string_view key, TimeMs now, const std::function<void()>& on_expired = {});
   // False if the key is absent. kNoExpiry removes the expiry.
   bool set_expiry(std::string_view key, TimeMs expiry);
   // Moves or copies the value and expiry of `from`, which must exist, to `to`, and replaces what

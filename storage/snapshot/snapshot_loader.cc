@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/printable_key.h"
 #include "base/wire.h"
 #include "storage/snapshot/format/crc64.h"
 #include "storage/snapshot/rdb/rdb_reader.h"

@@ -23,6 +23,7 @@ from tests.chaos.members import Members
 from tests.chaos.monitor import Monitor
 from tests.chaos.standalone_port import apart, longest_wait
 from tests.chaos.upgrade import Upgrade
+from tests.chaos.witness import STREAM_MIB, Witness
 from tests.chaos import login, schedule, shards
 from tests.harness.archiver import Archiver, Digests, wrong_restores
 
@@ -57,6 +58,7 @@ class Run:
         self.clock_shifts = []
         self.filled_disks = False
         self.operations = []
+        self.witness = Witness(self)
 
     def say(self, text):
         line = f"{time.monotonic() - self.begin:7.2f} s  {text}"
@@ -85,7 +87,7 @@ class Run:
         clocks = "clock" in options.faults and os.path.exists(CLOCK) and TIME_FACTOR == 1
         flags = [f"--shard_id={options.seed % 16**40:040x}", f"--digest_interval_s={DIGEST_INTERVAL_S}"]
         if options.eviction:  # the keys of the history are never evicted, and need more room in a longer run
-            flags.append(f"--maxmemory={8 + math.ceil(options.minutes)}mb")
+            flags.append(f"--maxmemory={4 * STREAM_MIB + math.ceil(options.minutes)}mb")  # a stream may take a quarter
         flags += options.server_flags
         network = (Router if options.netns else Proxy)(options.seed)
         home = os.path.join(self.folder, "nodes")
@@ -159,9 +161,10 @@ class Run:
         steps = schedule.draw(options.seed, max(1.0, seconds - WARM_UP_S - LAST_S), kinds) if kinds else []
         with open(os.path.join(self.folder, "schedule.json"), "w") as file:
             json.dump([step.described() for step in steps], file, indent=1)
+        self.witness.start(arena.cluster)
         load = Load(arena.cluster, os.path.join(self.folder, "histories"), options.seed, seconds, options.eviction)
         begin_ns, end = time.monotonic_ns(), time.monotonic() + seconds
-        upgrade = Upgrade(lambda: [arena], self.log_fault) if options.upgrade_from else None
+        upgrade = options.upgrade_from and Upgrade(lambda: [arena], self.log_fault, lambda: self.witness.start(arena.cluster))
         try:
             time.sleep(WARM_UP_S)
             for step in steps:
@@ -188,6 +191,7 @@ class Run:
             self.say(f"{evicted} keys were evicted since the last start of a node")
         time.sleep(1.0)  # until all locks have expired
         self.operations += read_everything(arena.cluster, self.operations)
+        self.witness.finish()
         index, types = compare_replicas(arena.cluster, self.problems)
         counts = ", ".join(f"{count} {name}" for name, count in sorted(types.items()))
         self.say(f"{len(arena.cluster.serving)} members compared: {types.total()} keys at index {index} ({counts})")
@@ -318,7 +322,8 @@ def parse(arguments):
     parser.add_argument("--eviction", action="store_true", help="a small maxmemory, and keys that are evicted")
     parser.add_argument("--secure", action="store_true", help="clients need TLS, and a user with key patterns")
     parser.add_argument("--backup", action="store_true", help="an archiver runs, and restores are compared")
-    parser.add_argument("--upgrade_from", help="the raftkv-server with which the nodes begin; they go to raftkv-server-next")
+    parser.add_argument("--upgrade_from", help="the raftkv-server with which the nodes begin; see upgrade.sh")
+    parser.add_argument("--no_witness", action="store_true", help="no change streams")
     parser.add_argument("--keep", action="store_true", help="keep the folder after a PASS, too")
     options = parser.parse_args(arguments)
     options.server_flags = flags
@@ -362,7 +367,8 @@ def prepare_folder(options):
 def command_line(options):
     words = ["scripts/dev/chaos.sh", "--seed", str(options.seed), "--minutes", f"{options.minutes:g}"]
     words += ["--nodes", str(options.nodes), "--faults", ",".join(options.faults)]
-    words += [f"--{name}" for name in ("shards", "netns", "one_address", "eviction", "secure", "backup") if getattr(options, name)]
+    toggles = ("shards", "netns", "one_address", "eviction", "secure", "backup", "no_witness")
+    words += [f"--{name}" for name in toggles if getattr(options, name)]
     if options.upgrade_from:
         words += ["--upgrade_from", options.upgrade_from]
     if options.server_flags:
@@ -386,7 +392,8 @@ def main(arguments):
     with open(os.path.join(options.dir, "repeat.sh"), "w") as file:
         file.write(f"#!/bin/sh\n{command}\n")
     run.say(command)
-    run.go()
+    with contextlib.closing(run.witness):
+        run.go()
     run.judge()
     if len(run.problems):
         return 1

@@ -13,14 +13,15 @@ import time
 
 from tests.chaos import login, schedule
 from tests.chaos.chaos_cluster import CLI, REDIRECTED, TIME_FACTOR, ChaosCluster, Proxy, die_with_parent, until
-from tests.chaos.checks import longest_write_gap
+from tests.chaos.checks import kind_of, longest_write_gap
 from tests.chaos.clients import Load
 from tests.chaos.faults import Arena, Fault, Kill, Partition, Pause, Rolling, Slow, Transfer, between
 from tests.chaos.finale import PROGRESS_S, compare_digests, compare_replicas, read_everything
 from tests.chaos.monitor import Monitor
-from tests.chaos.shards_backup import FOUNDERS, Archive, Backup, Replace, compare_restored, keys_of
+from tests.chaos.shards_backup import FOUNDERS, Archive, Backup, Moment, Replace, compare_restored, keys_of, rules_of
 from tests.chaos.shards_passwords import Passwords
 from tests.chaos.upgrade import Upgrade
+from tests.chaos.witness import PARTS
 from tests.harness.ports import HOST, reserve_ports
 from tests.harness.shards import SLOTS, shard_state
 
@@ -50,6 +51,15 @@ class Record:
         return next(shard for first, last, shard, _ in self.ranges if first <= slot <= last)
 
 
+def read_from_owners(clusters, operations):
+    """Reads the keys of these operations. `clusters` are the shards by number, and must agree on the slot map."""
+    record = Record(clusters[1])
+    by_owner = collections.defaultdict(list)
+    for op in operations:
+        by_owner[record.owner_of(op["ops"][0]["key"] if op["op"] == "txn" else op["key"])].append(op)
+    return [read for number, owned in by_owner.items() for read in read_everything(clusters[number], owned)]
+
+
 class Operator:
     """Runs raftkv-cli shards, one change after the other. It repeats each until that has succeeded."""
 
@@ -71,9 +81,10 @@ class Operator:
         if added:
             address = "%s:%d" % self.shards.arenas[added].cluster.nodes[0].address
             self.changes += [("add", address, "--force"), ("rebalance",)]
+        unit = 1 if self.shards.options.no_witness else SLOTS // PARTS  # the slots of a rule only move together
         for _ in range(moves):
-            first = self.random.randrange(SLOTS // 2)
-            slots = f"{first}-{first + self.random.randrange(SLOTS // 4, SLOTS // 2)}"
+            first = self.random.randrange(0, SLOTS // 2, unit)
+            slots = f"{first}-{first + self.random.randrange(SLOTS // 4, SLOTS // 2, unit) - 1}"
             self.changes.append(("move", slots, "--to", str(self.random.choice(list(self.shards.arenas)))))
         if added:
             self.changes.append(("remove", str(added)))
@@ -269,6 +280,7 @@ class Shards:
         self.operator = Operator(self, self.options.seed + 1)
         self.passwords = Passwords(self, self.options.seed + 2)
         self.archive = None
+        self.moments = {}  # that are restored at the end, by name
         self.load = None
         self.replaced = collections.Counter()  # by number
         self.old_arena = None  # of the shard that has just been replaced
@@ -319,9 +331,18 @@ class Shards:
         if self.security:
             self.security.apply(cluster)
 
-    def prepare_to_finish_upgrade(self):
+    def before_finish(self):
         self.operator.finish_joining()
         self.old_server = None
+        self.mark("before-finish")
+
+    def after_finish(self):
+        self.run.witness.start(self.arenas[1].cluster, self)
+        self.mark("after-finish")
+
+    def mark(self, name):
+        if self.archive:
+            self.moments[name] = Moment(self.archive, [self.arenas[number].cluster for number in self.members()])
 
     def stop_shard(self, number):
         self.retire(self.arenas.pop(number))
@@ -375,9 +396,10 @@ class Shards:
         seconds = math.ceil(self.options.minutes * 60)
         kinds = {name: KINDS[name] for name in self.options.faults}
         steps = schedule.draw(self.options.seed, max(1.0, seconds - WARM_UP_S - LAST_S), kinds) if kinds else []
+        self.run.witness.start(self.arenas[1].cluster, self)
         load = self.load = Load(self, os.path.join(self.run.folder, "histories"), self.options.seed, seconds, False, shards=True)
         begin_ns, end = time.monotonic_ns(), time.monotonic() + seconds
-        upgrade = Upgrade(self.arenas.values, self.run.log_fault, self.prepare_to_finish_upgrade) if self.old_server else None
+        upgrade = Upgrade(self.arenas.values, self.run.log_fault, self.after_finish, self.before_finish) if self.old_server else None
         try:
             time.sleep(WARM_UP_S)
             while time.monotonic() < end - LAST_S:
@@ -428,13 +450,10 @@ class Shards:
         for arena in self.arenas.values():
             arena.cluster.wait_leader(PROGRESS_S, agreed=True)
         self.change("abort")
-        record = until(self.settled, PROGRESS_S, "all shards have the same slot map and users, and none imports or cleans up")
+        until(self.settled, PROGRESS_S, "all shards have the same slot map and users, and none imports or cleans up")
         time.sleep(1.0)  # until all locks have expired
-        by_owner = collections.defaultdict(list)
-        for op in run.operations:
-            by_owner[record.owner_of(op["ops"][0]["key"] if op["op"] == "txn" else op["key"])].append(op)
-        for number, operations in by_owner.items():
-            run.operations += read_everything(self.arenas[number].cluster, operations)
+        run.operations += read_from_owners({number: arena.cluster for number, arena in self.arenas.items()}, run.operations)
+        run.witness.finish()
         for number in self.members():
             cluster = self.arenas[number].cluster
             # This fails if a node has a key that it does not serve.
@@ -457,11 +476,26 @@ class Shards:
     def check_backup(self, clusters):
         for cluster in clusters:
             self.archive.catch_up(cluster)
-        restored = self.archive.restored_keys()
+        with self.archive.restored("end") as copy:
+            restored = keys_of(copy.values())
+            compare_restored(rules_of(clusters), rules_of(copy.values()), self.run.problems)
         compare_restored(keys_of(clusters), restored, self.run.problems)
         self.run.say(f"backup: {len(restored)} keys restored and compared; the archiver was killed {self.archive.kills} times")
         if not restored:
             self.run.fail("nothing was measured", "no key was restored")
+        for name, moment in self.moments.items():
+            self.check_moment(name, moment)
+
+    def check_moment(self, name, moment):
+        """The restored strings join the history, as reads at that moment."""
+        strings = [op for op in self.run.operations if kind_of(op.get("key", "")) in ("reg", "ctr", "app")]
+        with self.archive.restored(name, "--until", moment.time) as copy:
+            self.run.operations += [read | moment.interval for read in read_from_owners(copy, strings)]
+            compare_restored(moment.rules, rules_of(copy.values()), self.run.problems)
+            streams = {key for cluster in copy.values() for key in cluster.call("KEYS", "changes:*")}
+        if streams != moment.rules.keys():
+            self.run.fail("a restore differs", f"{name} has the change streams {sorted(streams)}, not {sorted(moment.rules)}")
+        self.run.say(f"backup: restored to {moment.time} ({name}), with {len(streams)} change streams")
 
     def members(self):
         """Not the shard that the last mover was adding or removing."""
@@ -470,4 +504,4 @@ class Shards:
     def settled(self):
         records = [Record(self.arenas[number].cluster) for number in self.members()]
         same = len({(tuple(record.ranges), record.shared_version) for record in records}) == 1
-        return records[0] if same and not any(record.has_hidden_keys for record in records) else None
+        return same and not any(record.has_hidden_keys for record in records)

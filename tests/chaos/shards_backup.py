@@ -1,17 +1,21 @@
 """The continuous backup of a run with shards, and its two uses: a shard is replaced, and at the end all are restored."""
 
+import contextlib
 import glob
 import os
 import shutil
+import time
 
-from tests.chaos.chaos_cluster import START_S, ErrorReply, until
+from tests.chaos.chaos_cluster import START_S, ErrorReply, as_fields, until
 from tests.chaos.faults import Fault
 from tests.chaos.finale import PROGRESS_S, dataset
 from tests.chaos.shards_passwords import INTRUSION, PROBE_KEYS
-from tests.harness.archiver import Archiver, offline
+from tests.chaos.witness import CHANGE_STREAMS_VERSION
+from tests.harness.archiver import Archiver, offline, time_between_writes
 from tests.harness.shards import ShardedCluster, shard_state
 
 FOUNDERS = 2  # these shards stay, and the clients know only their addresses
+CLOCK_MARGIN_NS = 10**9  # by which the time of a log may differ from the wall clock
 
 
 class Archive(Archiver):
@@ -34,13 +38,38 @@ class Archive(Archiver):
             raise AssertionError(f"restore {' '.join(flags)}: {result}")
         return glob.glob(f"{out}.*rdb")
 
-    def restored_keys(self):
-        """The newest state of all shards, as a new cluster serves it."""
+    @contextlib.contextmanager
+    def restored(self, name, *flags):
+        """A new cluster from a restore of all shards. Yields its shards by number."""
         with ShardedCluster(0, nodes=1, prepare=self.cluster.secure, start_s=START_S) as copy:
-            for file in self.restore(f"{self.directory}-end"):
+            for file in self.restore(f"{self.directory}-{name}", *flags):
                 copy.start_shard(int(file.removesuffix(".rdb").rpartition("-")[2]), [f"--import_rdb={file}"])
             copy.create()
-            return keys_of(copy.shards.values())
+            yield copy.shards
+
+
+class Moment:
+    """A time that the archive of each shard covers. No slot may be moving, and no rule changing."""
+
+    def __init__(self, archive, clusters):
+        for cluster in clusters:  # a new shard may have no archive yet
+            archive.catch_up(cluster)
+        call = time.monotonic_ns()
+        self.time = time_between_writes(clusters[0])
+        self.interval = {"call": call - CLOCK_MARGIN_NS, "return": time.monotonic_ns() + CLOCK_MARGIN_NS}
+        self.rules = rules_of(clusters)
+        for cluster in clusters:  # and it may be removed soon
+            archive.catch_up(cluster)
+
+
+def rules_of(clusters):
+    """The options of each change stream, and whether it has events."""
+    rules = {}
+    for cluster in clusters:
+        if shard_state(cluster)["cluster_version"] >= CHANGE_STREAMS_VERSION:
+            for rule in map(as_fields, cluster.call("RAFT.CHANGES", "LIST")):
+                rules[rule["stream"]] = [rule[name] for name in ("prefix", "values", "maxbytes", "keep", "slots")], rule["events"] > 0
+    return rules
 
 
 def keys_of(clusters):
@@ -98,7 +127,8 @@ class Replace(Fault):
     """A shard is lost, and is replaced from the backup at other addresses. Then its old nodes return.
 
     A replacement may lose writes in two ways, and the history could not be checked after either. So the clients are
-    stopped while the archive catches up, and again until the old nodes have reached another shard."""
+    stopped while the archive catches up, and again until the old nodes have reached another shard. So are the readers of
+    the change streams: the old nodes still expire keys, and the replacement reuses the numbers of those events."""
 
     HOLD_S = (2.0, 5.0)
     HEALED = 3
@@ -120,7 +150,7 @@ class Replace(Fault):
         with self.shards.passwords.idle:
             until(self.shards.settled, PROGRESS_S, "all shards have the same slot map and users")
             self.shards.archive.catch_up(self.cluster)  # so the clients need not wait for a first snapshot
-            with self.shards.load.stopped():
+            with self.shards.run.witness.stopped(), self.shards.load.stopped():
                 for node in self.cluster.nodes:  # no command that is on its way may be acknowledged later
                     killed = node.call("CLIENT", "KILL", "TYPE", "normal")
                     assert isinstance(killed, int), killed
@@ -136,7 +166,7 @@ class Replace(Fault):
         self.arena.log("it is replaced")
 
     def bring_back(self):
-        with self.shards.load.stopped():
+        with self.shards.run.witness.stopped(), self.shards.load.stopped():
             self.cluster.start()
             until(lambda: shard_state(self.cluster)["phase"] == "detached", PROGRESS_S, "the old nodes hear that they were replaced")
         self.arena.log("its old nodes are back")

@@ -1,17 +1,21 @@
-"""Takes the cluster of a chaos run from a release to raftkv-server-next, back, and forward again, and finishes the
+"""Takes the cluster of a chaos run from an old release to a new one, back, and forward again, and finishes the
 upgrade. Nodes change their release between the faults, so most faults hit a cluster of both releases."""
 
 from tests.chaos.chaos_cluster import ErrorReply, until
+from tests.harness.cluster import newest_cluster_version
 
-NEW_WRITE = ("NEXT.INCR", "upgrade")
+# A write that each cluster version has introduced, and that of raftkv-server-next.
+NEW_WRITES = {2: ("RAFT.CHANGES", "SET", "changes:{upgrade}", "PREFIX", "{upgrade}", "MAXBYTES", "4kb")}
+NEXT_WRITE = ("NEXT.INCR", "upgrade")
 # Each of these takes a quarter of the run. The last quarter has the new version.
 GOES_BACK = (False, True, False)
 
 
 class Upgrade:
-    def __init__(self, arenas, log, before_finish=lambda: None):
+    def __init__(self, arenas, log, after_finish, before_finish=lambda: None):
         """`arenas` returns those of the running shards."""
-        self.arenas, self.log, self.before_finish = arenas, log, before_finish
+        self.arenas, self.log, self.before_finish, self.after_finish = arenas, log, before_finish, after_finish
+        self.new_write = NEW_WRITES.get(newest_cluster_version(), NEXT_WRITE)
         self.phase = 0
 
     def advance(self, part):
@@ -32,7 +36,7 @@ class Upgrade:
 
     def accepts_new_write(self):
         """Asks each shard, because the key's slot may have moved."""
-        return not all(isinstance(arena.cluster.wait_leader(30).call(*NEW_WRITE), ErrorReply) for arena in self.arenas())
+        return not all(isinstance(arena.cluster.wait_leader(30).call(*self.new_write), ErrorReply) for arena in self.arenas())
 
     @staticmethod
     def install(arena, node, old):
@@ -49,4 +53,5 @@ class Upgrade:
         # The leaders may not have heard the version of the last restarted node yet.
         until(lambda: cluster.run_cli("upgrade", "finish").returncode == 0, 30, "the end of the upgrade", pause=0.5)
         until(self.accepts_new_write, 30, "a new command")
-        self.log("the upgrade is finished")
+        self.log(f"the upgrade is finished, and {self.new_write[0]} is no longer refused")
+        self.after_finish()

@@ -1,5 +1,5 @@
-// Values that release 1.0.0 has recorded in tests/fixtures/version-1, and that every later build
-// must reproduce at cluster version 1 (docs/internals/formats.md).
+// Values that a release has recorded in tests/fixtures/version-N, and that every later build must
+// reproduce at cluster version N (docs/internals/formats.md).
 #pragma once
 
 #include <fmt/format.h>
@@ -16,8 +16,8 @@ namespace raftkv::test {
 // A file with a name, a tab and a value on each line.
 class FrozenValues {
  public:
-  explicit FrozenValues(std::string_view file)
-      : path_(fmt::format("{}/version-1/{}", RAFTKV_FIXTURES, file)) {
+  explicit FrozenValues(std::string_view file, int version = 1)
+      : path_(fmt::format("{}/version-{}/{}", RAFTKV_FIXTURES, version, file)) {
     std::ifstream lines(path_);
     for (std::string name, value; std::getline(lines, name, '\t') && std::getline(lines, value);)
       values_[name] = value;
@@ -34,7 +34,7 @@ class FrozenValues {
     }
     const auto frozen = values_.find(name);
     EXPECT_EQ(value, frozen != values_.end() ? frozen->second : "nothing recorded")
-        << "'" << name << "' differs from release 1.0.0. The change needs a new cluster version "
+        << "'" << name << "' differs from " << path_ << ". The change needs a new cluster version "
         << "or peer protocol version; see docs/internals/formats.md";
   }
 
@@ -43,15 +43,14 @@ class FrozenValues {
   std::map<std::string, std::string> values_;
 };
 
-// Compares the bytes of a message or record with those that release 1.0.0 has written.
-inline void expect_frozen(const std::string& name, std::string_view bytes) {
+// Compares the bytes of a message or record with those of the cluster version that introduced it.
+inline void expect_frozen(const std::string& name, std::string_view bytes, int version = 1) {
   std::string escaped;
   for (const char c : bytes) {
     const bool plain = c >= ' ' && c <= '~' && c != '%';
     escaped += plain ? std::string(1, c) : fmt::format("%{:02x}", static_cast<uint8_t>(c));
   }
-  static FrozenValues encodings("encodings.txt");
-  encodings.expect(name, escaped);
+  FrozenValues("encodings.txt", version).expect(name, escaped);
 }
 
 }  // namespace raftkv::test

@@ -268,13 +268,18 @@ class ShardMessages : public Clusters {
 
 TEST_F(ShardMessages, AllTypes) {
   expect_frozen("shard summary", sample_summary(), encode_summary, decode_summary);
-  for (Shard* shard : shards) shard->node.replica().access().confirm_logins(0);
+  for (Shard* shard : shards) {
+    shard->state().databases().set_cluster_version(1);
+    shard->node.replica().access().confirm_logins(0);
+  }
   ASSERT_EQ(ask(s, "ACL SETUSER admin on >secret ~* +@all"), kOk);
   ASSERT_EQ(ask(s, "CONFIG SET maxmemory-samples 7"), kOk);
   create();
   ASSERT_EQ(ask(t, "AUTH admin secret"), kOk);
   ASSERT_EQ(ask(t, "CONFIG SET maxmemory-samples 8"), kOk);
-  offer(restore(u), s.record().topology);
+  Shard& restored = restore(u);
+  restored.state().databases().set_cluster_version(1);
+  offer(restored, s.record().topology);
 
   using enum SideMessageType;
   for (const auto& [name, type] : {std::pair("topology", kTopology),

@@ -1,4 +1,4 @@
-// This build writes logs, snapshots and archives as release 1.0.0 does, so a node can be rolled
+// This build writes logs, snapshots and archives as earlier releases do, so a node can be rolled
 // back until the upgrade is finished. released_files_test.py covers reading whole files.
 #include <gtest/gtest.h>
 
@@ -13,6 +13,7 @@
 #include "storage/log/record.h"
 #include "storage/snapshot/snapshot_header.h"
 #include "tests/formats/samples.h"
+#include "tests/unit/server/command/data_world.h"
 #include "tests/unit/server/shard/shards_fixture.h"
 
 namespace raftkv::test {
@@ -101,6 +102,38 @@ TEST(StoredRecords, SmallFilesOfADataDirectory) {
   expect_file("users");
 }
 
+std::string bytes_of_part(storage::SnapshotPart& part) {
+  std::string bytes;
+  part.begin_scan([&](std::string_view piece) { bytes += piece; });
+  while (part.advance_scan(100)) continue;
+  return bytes;
+}
+
+// Replicas parse the logged commands, so the defaults and the units of sizes are frozen, too.
+TEST(StoredRecords, ChangeRules) {
+  std::string payload;
+  server::append_replay_inputs(payload, {kSampleTimeUs, 1, 0});
+  for (const char* command :
+       {"RAFT.CHANGES SET defaults", "RAFT.CHANGES SET {a}tagged PREFIX {a} ONLY del,expired",
+        "RAFT.CHANGES SET {b} PREFIX p ONLY put,del VALUES 1kb MAXBYTES 1m KEEP SLOTS 3000-3999",
+        "RAFT.CHANGES DROPPED defaults 300"}) {
+    const Words words = split_words(command);
+    server::append_command(payload, std::vector<std::string_view>(words.begin(), words.end()), 3);
+  }
+  Follower follower;
+  follower.node.follow_entry(kSampleTimeUs, payload);
+  follower.node.settle();
+  server::ChangeRules& part = follower.state().change_rules();
+  const std::vector<ChangeRule> rules = part.within(SlotSet::all());
+  ASSERT_EQ(rules.size(), 3u);
+  expect_frozen("change rules of a slot move", encode_change_rules(rules), kChangeStreamsVersion);
+  EXPECT_TRUE(decode_change_rules(encode_change_rules(rules)).value() == rules);
+
+  const std::string bytes = bytes_of_part(part);
+  expect_frozen(fmt::format("snapshot part {}", part.name()), bytes, kChangeStreamsVersion);
+  EXPECT_EQ(server::ChangeRules::decode(bytes).value().digest(), part.digest());
+}
+
 using SnapshotParts = Shards;
 
 // The archive among the fixtures has all other subcommands of RAFT.SHARD.
@@ -134,9 +167,7 @@ TEST_F(SnapshotParts, AllParts) {
 
   int written = 0;
   for (storage::SnapshotPart* part : t.state().parts()) {
-    std::string bytes;
-    part->begin_scan([&](std::string_view piece) { bytes += piece; });
-    while (part->advance_scan(100)) continue;
+    const std::string bytes = bytes_of_part(*part);
     if (bytes.empty()) continue;
     expect_frozen(fmt::format("snapshot part {}", part->name()), bytes);
     ++written;

@@ -10,12 +10,11 @@ import json
 import os
 import re
 import struct
-import subprocess
 import tarfile
 import tempfile
 
 from tests.harness.archiver import Archiver, online
-from tests.harness.cluster import ROOT, SERVER, Cluster, until
+from tests.harness.cluster import ROOT, Cluster, newest_cluster_version, until
 from tests.harness.mixed_cluster import FLAGS, Writer
 from tests.harness.shards import ShardedCluster, shard_state
 from tests.harness.wire import ErrorReply, encode
@@ -61,6 +60,20 @@ def write_other_state(target, name):
     run(target, ("RAFT.ONCE", session, 1, "INCR", "{b}once"), ("RAFT.ONCE", session, 2, "EVALSHA", script, 1, "{b}once"))
     run(target, ("EVAL", "return redis.call('set', KEYS[1], 'script')", 1, "{b}eval"), f"FCALL {name} 1 {{b}}{name}")
     run(target, f"CONFIG SET maxmemory-samples {len(name)} notify-keyspace-events Kl", f"RAFT.BACKUP EXPECT {name} 0")
+
+
+def write_change_streams(target, tag):
+    """A rule with every option, one that has dropped unread events, and one that was deleted. Returns their slots."""
+    key = f"{{{tag}}}"
+    slot = run(target, f"CLUSTER KEYSLOT {key}")
+    slots = f"{slot - 1}-{slot + 1}"
+    options = f"ONLY put,expired VALUES 1kb MAXBYTES 1MiB KEEP SLOTS {slots}"
+    run(target, f"RAFT.CHANGES SET {key}options PREFIX {key}: {options}", f"RAFT.CHANGES SET {key}ended PREFIX {key}:")
+    run(target, f"RAFT.CHANGES SET {key}dropped PREFIX {key}: VALUES 4096 MAXBYTES 4096", f"XGROUP CREATE {key}dropped g 0")
+    run(target, *[("SET", f"{key}:string", "text" * 500)] * 5, f"HSET {key}:hash a b", f"DEL {key}:hash")
+    run(target, f"RAFT.CHANGES DEL {key}ended")
+    assert any(fields[1] == b"gap" for _, fields in run(target, f"XRANGE {key}dropped - +"))
+    return slots
 
 
 def write_rare_records(cluster):
@@ -114,12 +127,15 @@ def write_data_directory(out):
         (node,) = cluster.nodes
         write_every_type(cluster, "snapshot")
         write_other_state(cluster, "early")
-        run(node, "SAVE")
+        write_change_streams(cluster, "snapshot")
+        run(node, "RAFT.CHANGES SET {snapshot}defaults", "SAVE")
         snapshot = int(node.raft()["raft_snapshot_index"])
         steps = (
             lambda: reset_clock(cluster),  # first: with the simulated clock, RocksDB cannot recover a long log
             lambda: write_every_type(cluster, "log"),
             lambda: Writer(cluster, seed=1, first_database=1).round(node),
+            lambda: write_change_streams(cluster, "log"),
+            lambda: run(cluster, "RAFT.CHANGES SET {log}defaults"),
             lambda: write_rare_records(cluster),
             lambda: write_other_state(cluster, "late"),
             lambda: run(cluster, "RAFT.MEMBERS ADD 2 127.0.0.1:1 127.0.0.1:2 NOPROMOTE", "RAFT.MEMBERS REMOVE 2"),
@@ -171,10 +187,13 @@ def write_archive(out):
             run(first, "RAFT.IMPORT BEGIN token source:6379", batch, "RAFT.IMPORT END token")
             write_every_type(first, "before")
             write_other_state(first, "early")
+            rule_slots = write_change_streams(first, "moved")
             for number in (2, 3):
                 sharded.add(number)
             catch_up(archiver, sharded)
             sharded.change("rebalance")
+            sharded.change("move", rule_slots, "--to", 3)
+            assert run(sharded.shards[3], "RAFT.CHANGES LIST"), "IMPORT and HANDOFF must have carried rules"
             write_every_type(sharded, "after")
             write_other_state(sharded, "late")
             catch_up(archiver, sharded)
@@ -198,8 +217,7 @@ def pack(directory, out, name):
 
 
 def main():
-    version = re.search(r"cluster version (\d+)", subprocess.check_output([SERVER, "--version"], text=True)).group(1)
-    out = os.path.join(ROOT, "tests", "fixtures", f"version-{version}")
+    out = os.path.join(ROOT, "tests", "fixtures", f"version-{newest_cluster_version()}")
     os.makedirs(out, exist_ok=True)
     with tempfile.TemporaryDirectory() as home:
         os.environ["RAFTKV_TEST_DIR"] = home  # the archive records its location

@@ -21,7 +21,7 @@ from tests.harness.wire import Connection, ConnectionLost, ErrorReply, moved_to
 
 ROOT = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", ".."))
 BUILD_DIR = os.path.abspath(os.environ.get("RAFTKV_BUILD_DIR", os.path.join(ROOT, "build")))
-INSTALLED = os.path.join(BUILD_DIR, os.environ.get("RAFTKV_RELEASE", ""))  # "next" in an upgrade under faults
+INSTALLED = os.path.join(BUILD_DIR, os.environ.get("RAFTKV_RELEASE", ""))  # chaos.sh may set "next"
 SERVER = os.path.join(INSTALLED, "raftkv-server")
 NEXT_SERVER = os.path.join(BUILD_DIR, "raftkv-server-next")  # has one more cluster version, and the command NEXT.INCR
 CLI = os.path.join(INSTALLED, "raftkv-cli")
@@ -67,6 +67,10 @@ def until(condition, seconds, what, pause=0.02):
         if time.monotonic() > end:
             raise TimeoutError(f"not within {seconds * TIME_FACTOR:g} s: {what}")
         time.sleep(pause)
+
+
+def newest_cluster_version(server=SERVER):
+    return int(re.search(r"cluster version (\d+)", subprocess.check_output([server, "--version"], text=True))[1])
 
 
 def address_from_outside():

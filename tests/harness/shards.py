@@ -16,7 +16,7 @@ def shard_state(cluster):
     """RAFT.SHARD STATE of the leader, as a dictionary."""
     reply = cluster.call("RAFT.SHARD", "STATE")
     assert isinstance(reply, list), reply
-    values = [value.decode() if isinstance(value, bytes) else value for value in reply]
+    values = [value.decode("latin-1") if isinstance(value, bytes) else value for value in reply]  # rules are binary
     return dict(zip(values[::2], values[1::2]))
 
 

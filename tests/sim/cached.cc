@@ -10,6 +10,7 @@ namespace {
 
 constexpr const char* kPolicies[] = {"volatile-lru", "volatile-lfu", "volatile-random",
                                      "volatile-ttl"};
+constexpr const char* kAllKeysPolicies[] = {"allkeys-lru", "allkeys-lfu", "allkeys-random"};
 constexpr size_t kBytesMax = 4000;
 
 }  // namespace
@@ -44,7 +45,8 @@ Step Cached::get(size_t key) {
 Pipeline Cached::next(Random& random) {
   Pipeline pipeline;
   if (random.chance(0.1)) {
-    const char* policy = kPolicies[random.below(std::size(kPolicies))];
+    const char* policy = all_keys_ ? kAllKeysPolicies[random.below(std::size(kAllKeysPolicies))]
+                                   : kPolicies[random.below(std::size(kPolicies))];
     pipeline.push_back(plain({"CONFIG", "SET", "maxmemory-policy", policy}));
   }
   for (size_t count = random.between(1, 6); count > 0; --count) {

@@ -14,7 +14,8 @@ namespace raftkv::sim {
 
 class Cached final : public Workload {
  public:
-  explicit Cached(uint64_t client) : client_(client), keys_(kKeys) {}
+  // `all_keys`: it chooses policies that also evict keys without a TTL.
+  Cached(uint64_t client, bool all_keys) : client_(client), all_keys_(all_keys), keys_(kKeys) {}
   Pipeline next(Random& random) override;
 
  private:
@@ -28,6 +29,7 @@ class Cached final : public Workload {
   Step get(size_t key);
 
   const uint64_t client_;
+  const bool all_keys_;
   std::vector<Key> keys_;
 };
 

@@ -2,6 +2,7 @@
 
 #include <iterator>
 
+#include "base/shard/change_rule.h"
 #include "base/split_mix.h"
 #include "tests/sim/narrow_worlds.h"
 
@@ -201,6 +202,16 @@ Profile Profile::of_seed(uint64_t seed) {
   draw_down_reports(seed, profile);
   draw_lease(seed, profile);
   profile.users = seed % 16 >= 14 && !profile.applications;
+  return profile;
+}
+
+Profile Profile::with_changes(uint64_t seed) {
+  Random random(seed ^ 0xc4a9'c4a9'c4a9'c4a9);
+  Profile profile = of_seed(seed);
+  profile.change_streams = true;
+  profile.node.digest_stride = kDigestStrideWithChanges;
+  profile.only_cache = profile.caches && !profile.applications && random.chance(0.5);
+  if (random.chance(0.5)) profile.old_version = kChangeStreamsVersion - 1;
   return profile;
 }
 

@@ -6,11 +6,15 @@
 #include <cstdint>
 #include <optional>
 
+#include "storage/data/cluster_version.h"
 #include "tests/sim/containers.h"
 #include "tests/sim/sim_node.h"
 #include "tests/sim/world.h"
 
 namespace raftkv::sim {
+
+// Digests of change streams after each entry would take most of the time.
+inline constexpr uint64_t kDigestStrideWithChanges = 8;
 
 struct ApplicationProfile {
   size_t writers = 2;  // the other clients wait for elements of the queue
@@ -36,6 +40,8 @@ struct Profile {
   bool tracking = false;  // one more client has a client-side cache
   bool users = false;     // four more clients change users, and log in as them
   double restless = 0;    // chance, before each pipeline, that a writing client changes its node
+  bool change_streams = false;  // further clients set rules, and read their streams
+  bool only_cache = false;      // any key may be evicted, so the other workloads are left out
   uint64_t duration_us = 8'000'000;
   std::optional<ApplicationProfile> applications;  // replaces the load of strings
 
@@ -105,6 +111,7 @@ struct Profile {
   // The first members begin with the release before. This is the chance that a node is restarted
   // with the other release, and that the leader is asked to finish the upgrade.
   double upgrades = 0;
+  uint32_t old_version = data::newest_cluster_version() - 1;  // of the release before
 
   NodeProfile node;
 
@@ -116,6 +123,8 @@ struct Profile {
   // overtaken snapshots. The next 60 give worlds of applications, and the last 40 worlds with
   // connections. So a range of seeds chooses a family.
   static Profile of_seed(uint64_t seed);
+  // The same world with change streams.
+  static Profile with_changes(uint64_t seed);
 };
 
 }  // namespace raftkv::sim

@@ -168,7 +168,7 @@ void Safety::written(const SimNode& node, const raft::DiskWrite& persist) {
     check_change(node, entry);
     note_membership(entry);
     const std::string_view payload = entry.payload ? std::string_view(*entry.payload) : "";
-    const Written now{previous, entry.time_us, std::hash<std::string_view>()(payload)};
+    const Written now{previous, std::hash<std::string_view>()(payload), entry};
     const auto [it, fresh] = written_.emplace(std::pair(entry.index, entry.term), now);
     const Written& first = it->second;
     if (first.previous_term != now.previous_term) {
@@ -176,7 +176,7 @@ void Safety::written(const SimNode& node, const raft::DiskWrite& persist) {
           fmt::format("node {} has entry {} of term {} behind one of term {}, another node has it "
                       "behind one of term {}",
                       node.id(), entry.index, entry.term, now.previous_term, first.previous_term));
-    } else if (first.content != now.content || first.time_us != now.time_us) {
+    } else if (first.content != now.content || first.entry.time_us != entry.time_us) {
       fail_(fmt::format("two nodes have different entries {} of term {}", entry.index, entry.term));
     }
     previous = entry.term;
@@ -394,6 +394,7 @@ void Safety::check_state(SimNode& node, Seen& seen) {
                          .index = ahead ? replica.consensus().last_index() : node.applied_index(),
                          .batch = replica.batches().newest(),
                          .stopped_commands = node.counts().stopped_commands};
+  if (now.index % node.profile().digest_stride != 0) return;
   if (now.index == 0 || now == std::exchange(seen.state, now)) return;
   ahead ? check_executed(node) : check_applied(node);
 }

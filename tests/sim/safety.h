@@ -33,6 +33,9 @@ class Safety {
 
   // The last entry that is known to be committed. A read that begins now must see it.
   raft::Index committed() const { return committed_.empty() ? 0 : committed_.rbegin()->first; }
+  const raft::Entry& committed_entry(raft::Index index) const {
+    return written_.at({index, committed_.at(index).term}).entry;
+  }
   uint64_t states() const { return states_; }
   uint64_t leaders() const { return leader_of_term_.size(); }
   // Called for each new leader.
@@ -67,8 +70,8 @@ class Safety {
   // too (Raft paper 5.3).
   struct Written {
     raft::Term previous_term = 0;
-    uint64_t time_us = 0;
     size_t content = 0;
+    raft::Entry entry;
   };
   struct Committed {
     raft::Term term = 0;

@@ -246,6 +246,7 @@ void SimClient::on_reply(const Reply& reply) {
       return fail_(fmt::format("{} gave an unexpected error: {}", step.args[0], reply.text));
     }
     if (reply.text.starts_with("UNKNOWN this command was not persisted")) ++totals_.stalled;
+    if (reply.text.starts_with("OOM the change stream")) ++totals_.full_streams;
     lose(step, unknown);
     if (!character_.stays_anywhere) follow(reply);
     return;

@@ -28,6 +28,7 @@ class SimClient final : public server::SessionOwner {
     uint64_t unknown = 0;
     uint64_t stalled = 0;  // of these, because a commit took too long
     uint64_t refused = 0;
+    uint64_t full_streams = 0;  // of these, by a change stream with KEEP
   };
 
   struct Character {

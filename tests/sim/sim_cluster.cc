@@ -68,23 +68,32 @@ SimCluster::SimCluster(std::unique_ptr<World> own, World* shared, Profile profil
   }
   home_ = world_.random().between(1, profile_.nodes);
   for (const server::Member& from : all) link_delay_us_[{from.id, home_}] += profile_.home_delay_us;
-  std::vector<SimNode*> nodes;
-  for (auto& node : nodes_) nodes.push_back(node.get());
   for (size_t i = 0; i < profile_.clients + (profile_.tracking ? 1 : 0); ++i) {
     auto character = SimClient::Character::draw(world_.random(), profile_);
     // At least one client must write, or nothing shows whether the cluster makes progress.
     if (i == 0 || applications_) {
       character.stays_anywhere = character.only_reads = character.only_watches = false;
     }
-    clients_.push_back(std::make_unique<SimClient>(
-        world_, trace_, i, nodes, draw_workloads(i, character), character,
-        std::vector{&std::as_const(safety_)}, [this](std::string what) { fail(std::move(what)); }));
+    add_client(draw_workloads(i, character), character);
   }
-  if (profile_.users) add_users_clients(nodes);
+  if (profile_.users) add_users_clients();
+  if (!profile_.change_streams) return;
+  using enum ChangeStreams::Setting;
+  change_streams_.emplace(world_.random(), profile_.only_cache ? kOnlyCache : kOneShard, totals_,
+                          std::bind_front(&SimCluster::add_client, this));
+}
+
+void SimCluster::add_client(std::vector<std::unique_ptr<Workload>> workloads,
+                            SimClient::Character character) {
+  std::vector<SimNode*> nodes;
+  for (auto& node : nodes_) nodes.push_back(node.get());
+  clients_.push_back(std::make_unique<SimClient>(
+      world_, trace_, clients_.size(), nodes, std::move(workloads), character,
+      std::vector{&std::as_const(safety_)}, std::bind_front(&SimCluster::fail, this)));
 }
 
 // An administrator, a user that follows the leader, and two that stay at any node.
-void SimCluster::add_users_clients(const std::vector<SimNode*>& nodes) {
+void SimCluster::add_users_clients() {
   const bool linearizable = profile_.node.follower_reads == server::FollowerReads::kLinearizable;
   for (size_t i = 0; i < 4; ++i) {
     std::vector<std::unique_ptr<Workload>> workloads;
@@ -93,10 +102,7 @@ void SimCluster::add_users_clients(const std::vector<SimNode*>& nodes) {
     } else {
       workloads.push_back(std::make_unique<UserCalls>(users_, linearizable));
     }
-    const SimClient::Character character{.stays_anywhere = i > 1, .wanders = 0.02};
-    clients_.push_back(std::make_unique<SimClient>(
-        world_, trace_, clients_.size(), nodes, std::move(workloads), character,
-        std::vector{&std::as_const(safety_)}, std::bind_front(&SimCluster::fail, this)));
+    add_client(std::move(workloads), {.stays_anywhere = i > 1, .wanders = 0.02});
   }
 }
 
@@ -116,7 +122,7 @@ void SimCluster::add_node(const std::vector<server::Member>& members, const serv
   node.wall_offset_us = static_cast<int64_t>(world_.random().below(2 * profile_.wall_error_us_max) -
                                              profile_.wall_error_us_max);
   if (profile_.upgrades > 0 && !joins) {
-    node.options.cluster_version_max = data::newest_cluster_version() - 1;
+    node.options.cluster_version_max = profile_.old_version;
     never_new_.insert(member.id);
   }
   nodes_.push_back(std::make_unique<SimNode>(
@@ -138,6 +144,7 @@ void SimCluster::watch(SimNode& node) {
   };
   node.after_turn = [this](SimNode& turned) {
     safety_.after_turn(turned);
+    if (change_streams_) change_streams_->after_turn(turned, safety_);
     if (std::string wrong = leader_clocks_.after_turn(turned); !wrong.empty()) fail(wrong);
     for (auto& client : clients_) client->node_turned(turned);
     if (after_turn) after_turn(turned);
@@ -176,6 +183,10 @@ std::vector<std::unique_ptr<Workload>> SimCluster::draw_workloads(
     workloads.push_back(std::make_unique<StaleReads>(appends_, profile_.keys));
     return workloads;
   }
+  if (profile_.only_cache) {
+    workloads.push_back(std::make_unique<Cached>(client, true));
+    return workloads;
+  }
   if (character.only_watches) {
     workloads.push_back(std::make_unique<Accounts>(1));
     return workloads;
@@ -202,7 +213,7 @@ std::vector<std::unique_ptr<Workload>> SimCluster::draw_workloads(
   if (profile_.upgrades > 0) {
     workloads.push_back(std::make_unique<NewCommands>([this] { return check_new_command(); }));
   }
-  if (profile_.caches) workloads.push_back(std::make_unique<Cached>(client));
+  if (profile_.caches) workloads.push_back(std::make_unique<Cached>(client, false));
   return workloads;
 }
 
@@ -450,6 +461,7 @@ void SimCluster::sum_up() {
     totals_.acknowledged += client->totals().acknowledged;
     totals_.unknown += client->totals().unknown;
     totals_.refused += client->totals().refused;
+    totals_.full_streams += client->totals().full_streams;
     totals_.stalled += client->totals().stalled;
   }
   if (applications_) {

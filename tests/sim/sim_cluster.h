@@ -16,6 +16,7 @@
 #include "tests/sim/appends.h"
 #include "tests/sim/applications.h"
 #include "tests/sim/cached.h"
+#include "tests/sim/changes/change_streams.h"
 #include "tests/sim/client_cache.h"
 #include "tests/sim/counters.h"
 #include "tests/sim/deadlines.h"
@@ -45,7 +46,7 @@ class SimCluster {
   // make progress. Returns what went wrong, empty if nothing did.
   std::string run();
 
-  struct Totals {
+  struct Totals : ChangeTotals {
     uint64_t simulated_us = 0;
     uint64_t states = 0;  // states that were checked: one after each turn of a node
     // What clients did and got.
@@ -143,7 +144,8 @@ class SimCluster {
 
  private:
   SimCluster(std::unique_ptr<World> own, World* shared, Profile profile);
-  void add_users_clients(const std::vector<SimNode*>& nodes);
+  void add_client(std::vector<std::unique_ptr<Workload>> workloads, SimClient::Character character);
+  void add_users_clients();
   void add_node(const std::vector<server::Member>& members, const server::Member& member,
                 bool joins);
   void watch(SimNode& node);
@@ -231,6 +233,7 @@ class SimCluster {
   DeadlineHistory deadlines_;
   RegisterHistory registers_{world_};
   std::optional<Applications> applications_;
+  std::optional<ChangeStreams> change_streams_;
   std::optional<SimPeers> peers_;
   Safety safety_;
   LeaderClocks leader_clocks_{world_, nodes_};

@@ -17,7 +17,7 @@ void SimCluster::change_release() {
   totals_.downgrades += back ? 1 : 0;
   trace_.say("node {} gets the {} release", node.id(), back ? "old" : "new");
   node.crash();
-  node.install_release(data::newest_cluster_version() - (back ? 1 : 0));
+  node.install_release(back ? profile_.old_version : data::newest_cluster_version());
   node.start();
 }
 

@@ -84,7 +84,8 @@ struct NodeProfile {
   double wrong_at_start = 0;
   server::ReplicaOptions options;  // the limits only; SimNode sets the rest
   uint64_t hash_seed = 0;
-  std::string host{};  // at which others reach it; empty: as in the log
+  uint64_t digest_stride = 1;  // Safety compares digests at the multiples of this index
+  std::string host{};          // at which others reach it; empty: as in the log
 };
 
 // The node as the log names it as a member. A later node with the same id has another mark.

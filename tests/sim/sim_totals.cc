@@ -95,6 +95,24 @@ constexpr Count kShards[] = {
     {&Totals::removed_shards, "removed"},
     {&Totals::wrong_shards, "replies WRONGSHARD"},
 };
+constexpr Count kChangeStreams[] = {
+    {&Totals::start_events, "start"},
+    {&Totals::end_events, "end"},
+    {&Totals::put_events, "put"},
+    {&Totals::del_events, "del"},
+    {&Totals::expired_events, "expired"},
+    {&Totals::evicted_events, "evicted"},
+    {&Totals::flush_events, "flush"},
+    {&Totals::gap_events, "gap"},
+    {&Totals::read_events, "events read by XREAD"},
+    {&Totals::read_jumps, "jumps"},
+    {&Totals::group_events, "events read by groups"},
+    {&Totals::announced_gaps, "losses announced by a gap"},
+    {&Totals::full_streams, "writes refused by KEEP"},
+    {&Totals::refused_forgeries, "forgeries refused"},
+    {&Totals::moved_rules, "rules moved"},
+    {&Totals::outdated_handoffs, "handoffs refused because of a rule"},
+};
 
 template <typename Do>
 void for_each_count(Do&& act) {
@@ -104,11 +122,13 @@ void for_each_count(Do&& act) {
   for (const auto& count : kProcesses) act(count);
   for (const auto& count : kDisks) act(count);
   for (const auto& count : kShards) act(count);
+  for (const auto& count : kChangeStreams) act(count);
 }
 
 constexpr size_t kTimes = 2;  // the fields that are no counts: simulated_us and states
 static_assert((std::size(kClients) + std::size(kCluster) + std::size(kMessages) +
-               std::size(kProcesses) + std::size(kDisks) + std::size(kShards) + kTimes) *
+               std::size(kProcesses) + std::size(kDisks) + std::size(kShards) +
+               std::size(kChangeStreams) + kTimes) *
                       sizeof(uint64_t) ==
                   sizeof(Totals),
               "a count is missing");
@@ -137,7 +157,8 @@ std::string to_text(const SimCluster::Totals& totals) {
          line("clients", kClients, totals) + line("cluster", kCluster, totals) +
          line("network", kMessages, totals) + line("processes", kProcesses, totals) +
          line("disks", kDisks, totals) +
-         (totals.shard_messages != 0 ? line("shards", kShards, totals) : "");
+         (totals.shard_messages != 0 ? line("shards", kShards, totals) : "") +
+         (totals.start_events != 0 ? line("change streams", kChangeStreams, totals) : "");
 }
 
 }  // namespace raftkv::sim

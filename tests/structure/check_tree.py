@@ -75,7 +75,7 @@ REPLICA_LAYERS = (
     *("feed", "execute", "shard", "digest", "apply"),
 )
 # And for those of client/.
-CLIENT_LAYERS = ("admin", "transfer", "backup", "bench", "import", "migrate", "shards", "cli")
+CLIENT_LAYERS = ("admin", "transfer", "backup", "bench", "import", "migrate", "shards", "changes", "cli")
 LAYERS = {"server": SERVER_LAYERS, "server/replica": REPLICA_LAYERS, "client": CLIENT_LAYERS}
 # By prefix of a library's header: the only folders that may include it. Other headers may be included everywhere.
 LIBRARY_HOMES = {

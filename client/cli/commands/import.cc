@@ -64,6 +64,13 @@ class ImportCommand : public CliCommand {
             "into Redis, run SAVE, and import the resulting dump.rdb\n",
             file.path));
       }
+      if (file.has_change_rules) {
+        console.err(fmt::format(
+            "raftkv-cli import: warning: {} contains change streams. They are imported as ordinary "
+            "streams, without their rules. To resume them, run 'raftkv-cli changes create' with "
+            "the same names after the import\n",
+            file.path));
+      }
       if (file.unsupported.empty()) continue;
       if (!plan_.skip_unsupported) {
         return refuse(console, json,

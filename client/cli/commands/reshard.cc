@@ -1,6 +1,7 @@
 // shards move, shards rebalance, shards remove, shards abort.
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <nlohmann/json.hpp>
 
 #include "base/plural.h"
@@ -63,6 +64,15 @@ class ReshardCommand : public CliCommand {
         return without_value(serves);
     }
     return {};
+  }
+
+  static std::vector<ChangeRule> change_rules_of(ClusterAdmin& cluster) {
+    std::vector<ChangeRule> rules;
+    for (const auto& [number, shard] : cluster.shards()) {
+      if (shard && shard->is_connected())
+        std::ranges::copy(shard->report().change_rules, std::back_inserter(rules));
+    }
+    return rules;
   }
 
   MoverOptions options_;
@@ -129,7 +139,7 @@ class ShardsRebalanceCommand : public ReshardCommand {
  private:
   Result<MovePlan> plan(ClusterAdmin& cluster) override {
     RAFTKV_TRY(check_all_serve(cluster));
-    return plan_rebalance(cluster.topology());
+    return plan_rebalance(cluster.topology(), change_rules_of(cluster));
   }
 };
 
@@ -167,7 +177,7 @@ class ShardsRemoveCommand : public ReshardCommand {
     const Result<ShardAdmin>& shard = cluster.shards().at(number_);
     const bool has_slots = !topology.slots.slots_of(number_).empty();
     if ((shard && shard->is_connected()) || (!has_slots && options_.force))
-      return plan_removal(topology, number_);
+      return plan_removal(topology, change_rules_of(cluster), number_);
     return std::unexpected(fmt::format("{}. If the shard is permanently lost, {}",
                                        cluster.serving(number_).error().text,
                                        has_slots ? "run 'raftkv-cli shards replace' first"
@@ -224,7 +234,8 @@ CliCommandSpecs reshard_commands() {
   return {
       {"shards rebalance", "distribute the slots evenly across the shards",
        "Requires no downtime: each move pauses writes on its source shard for a few\n"
-       "milliseconds. If the command is interrupted, run it again.",
+       "milliseconds. If the command is interrupted, run it again. The slots of a change stream\n"
+       "only move together, so large parts can leave the shards uneven.",
        make_command<ShardsRebalanceCommand>},
       {"shards move", "move slots to a shard",
        "Like 'raftkv-cli shards rebalance', but moves only the specified slots.",

@@ -4,7 +4,7 @@
 #include <sstream>
 #include <utility>
 
-#include "storage/snapshot/rdb/rdb_reader.h"
+#include "base/printable_key.h"
 
 namespace raftkv::client {
 namespace {
@@ -126,7 +126,7 @@ Result<> ReplicationLink::receive_rdb() {
   std::optional<uint64_t> left = info_number(line.substr(1));
   if (mark.empty() && !left) {
     return server_->error("sent an unexpected reply instead of an RDB file: " +
-                          storage::printable_key(line));
+                          printable_key(line));
   }
   for (;;) {
     const size_t bytes = left ? std::min<uint64_t>(*left, input_.size())

@@ -94,8 +94,12 @@ Result<MoverAction> MigrationAttempt::await_cleanup(const MoverObservation& seen
     return enter(State::kAwaitCleanup, std::move(poll));
   }
   grant_ = target.self().grant;
-  return enter(State::kBeginImport, call_shard(move_.to, {"IMPORT", token_, move_.slots.text(),
-                                                          std::to_string(epoch_)}));
+  auto rules = rules_moving_with(seen.report(move_.from).change_rules, move_.slots);
+  hopeless_ = !rules;
+  rules_ = RAFTKV_TRY(std::move(rules));
+  return enter(State::kBeginImport,
+               call_shard(move_.to, with_rules({"IMPORT", token_, move_.slots.text(),
+                                                std::to_string(epoch_)})));
 }
 
 Result<MoverAction> MigrationAttempt::copy(State state, const MoverObservation& seen) {
@@ -148,10 +152,11 @@ Result<MoverAction> MigrationAttempt::hand_off(State state, const MoverObservati
   if (state == State::kFinalBatch) {
     RAFTKV_TRY(seen.result);
     RAFTKV_CHECK(seen.link.offset >= pause_offset_, "the target has all writes up to the pause");
-    return enter(State::kHandoff,
-                 call_leader({"HANDOFF", move_.slots.text(), std::to_string(epoch_),
-                              std::to_string(move_.to), std::to_string(grant_.token),
-                              seen.link.replication_id, std::to_string(seen.link.offset)}));
+    return enter(
+        State::kHandoff,
+        call_leader(with_rules({"HANDOFF", move_.slots.text(), std::to_string(epoch_),
+                                std::to_string(move_.to), std::to_string(grant_.token),
+                                seen.link.replication_id, std::to_string(seen.link.offset)})));
   }
   if (!seen.result && seen.result.error().code != ErrorCode::kErrorReply)
     return seen.report(move_.from).error("did not respond: " + seen.result.error().text);
@@ -164,6 +169,11 @@ Result<MoverAction> MigrationAttempt::hand_off(State state, const MoverObservati
   pause_offset_ = *seen.result;
   return enter(State::kFinalBatch,
                {.kind = MoverAction::Kind::kFinalBatch, .offset = pause_offset_});
+}
+
+std::vector<std::string> MigrationAttempt::with_rules(std::vector<std::string> args) const {
+  if (!rules_.empty()) args.push_back(encode_change_rules(rules_));
+  return args;
 }
 
 // A kCall is repeated, and would pause the writes again and again.

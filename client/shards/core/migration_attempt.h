@@ -67,6 +67,7 @@ class MigrationAttempt {
   Result<MoverAction> end_round(const MoverObservation& seen);
   Result<MoverAction> hand_off(State state, const MoverObservation& seen);
   std::unexpected<Error> give_up(const MoverObservation& seen);
+  std::vector<std::string> with_rules(std::vector<std::string> args) const;
   MoverAction call_leader(std::vector<std::string> args) const;
   MoverAction enter(State state, MoverAction action);
 
@@ -76,7 +77,8 @@ class MigrationAttempt {
   MoveOutcome& outcome_;
   State state_ = State::kNew;
   uint64_t epoch_ = 0;
-  ShardGrant grant_{};  // of the group that has the import
+  ShardGrant grant_{};             // of the group that has the import
+  std::vector<ChangeRule> rules_;  // that the target has got with the import
   bool hopeless_ = false;
   Result<MoverAction> end_;                     // is returned once the link is closed
   std::chrono::milliseconds waiting_since_{0};  // for the cleanup, and later for a short round

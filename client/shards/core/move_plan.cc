@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <functional>
 #include <map>
 
 #include "client/shards/core/shard_report.h"
@@ -10,39 +11,133 @@
 namespace raftkv::client {
 namespace {
 
-using SlotCounts = std::map<uint32_t, size_t>;  // by shard
-
-SlotCounts slot_counts_of(const Topology& topology) {
-  SlotCounts counts;
-  for (const uint32_t shard : topology.live_shards())
-    counts[shard] = topology.slots.slots_of(shard).size();
-  return counts;
-}
-
-size_t& smallest_count(SlotCounts& counts) {
-  return std::ranges::min_element(counts, {}, &SlotCounts::value_type::second)->second;
-}
-
-// A shard gives away its highest slots, so the ranges stay few.
-MovePlan plan_to_reach(const Topology& topology, SlotCounts goals) {
-  SlotCounts counts = slot_counts_of(topology);
-  MovePlan plan;
-  for (auto& [from, has] : counts) {
-    const SlotSet owned = topology.slots.slots_of(from);
-    uint16_t slot = kSlotCount;
-    for (auto& [to, gets] : counts) {
-      SlotSet slots;
-      while (has > goals[from] && gets < goals[to]) {
-        if (!owned.contains(--slot)) continue;
-        slots.add({slot, slot});
-        --has;
-        ++gets;
-      }
-      if (!slots.empty()) plan.push_back({from, to, slots});
+// The ranges that can only move as a whole, in ascending order. Overlapping ranges are joined.
+std::vector<SlotRange> indivisible_ranges(std::span<const ChangeRule> rules) {
+  std::multimap<uint16_t, uint16_t> sorted;
+  for (const ChangeRule& rule : rules) sorted.emplace(rule.slots.first, rule.slots.last);
+  std::vector<SlotRange> ranges;
+  for (const auto& [first, last] : sorted) {
+    if (!ranges.empty() && ranges.back().contains(first)) {
+      ranges.back().last = std::max(ranges.back().last, last);
+    } else if (first != last) {
+      ranges.push_back({first, last});
     }
   }
-  return plan;
+  return ranges;
 }
+
+// The distribution that a plan is to reach. Each indivisible range is a block with a target shard.
+// The other slots are free: they are interchangeable, so only their number per shard is decided.
+class SlotGoals {
+ public:
+  SlotGoals(const Topology& topology, std::span<const ChangeRule> rules) {
+    for (const uint32_t shard : topology.live_shards())
+      free_slots_[shard] = topology.slots.slots_of(shard);
+    for (const SlotRange range : indivisible_ranges(rules)) {
+      const uint32_t owner = topology.slots.at(range.first).shard;
+      blocks_.push_back({range, owner, owner});
+      goals_[owner].in_blocks += blocks_.back().size();
+      free_slots_[owner] = free_slots_[owner] - SlotSet(range);
+    }
+    for (const auto& [shard, slots] : free_slots_) goals_[shard].free = slots.size();
+  }
+
+  // Each step lowers the sum of the squared slot counts, so the steps come to an end. Whether a
+  // step is possible depends only on the distribution, so a second run finds none.
+  void balance() {
+    for (bool improved = !goals_.empty(); improved;) improved = shift_free_slot() || shift_block();
+  }
+
+  // The largest blocks go first, so that smaller blocks and free slots can even out the result.
+  void drain(uint32_t shard) {
+    size_t left = goals_[shard].free;
+    goals_.erase(shard);
+    std::ranges::stable_sort(blocks_, std::greater(), &Block::size);
+    for (Block& block : blocks_) {
+      if (block.from == shard) give_to_smallest(block);
+    }
+    for (; left > 0; --left) ++goals_[smallest()].free;
+  }
+
+  // A shard gives away its highest free slots, so the ranges stay few.
+  MovePlan plan() const {
+    std::map<uint32_t, int64_t> surplus;
+    for (const auto& [shard, slots] : free_slots_) surplus[shard] = std::ssize(slots);
+    for (const auto& [shard, goal] : goals_) surplus[shard] -= static_cast<int64_t>(goal.free);
+    MovePlan moves;
+    for (const auto& [from, owned] : free_slots_) {
+      uint16_t slot = kSlotCount;
+      for (const auto& [to, goal] : goals_) {
+        SlotSet slots;
+        while (surplus[from] > 0 && surplus[to] < 0) {
+          if (!owned.contains(--slot)) continue;
+          slots.add({slot, slot});
+          --surplus[from];
+          ++surplus[to];
+        }
+        for (const Block& block : blocks_) {
+          if (block.from == from && block.to == to) slots.add(block.range);
+        }
+        if (from != to && !slots.empty()) moves.push_back({from, to, slots});
+      }
+    }
+    return moves;
+  }
+
+ private:
+  struct Goal {
+    size_t free = 0;
+    size_t in_blocks = 0;
+
+    size_t total() const { return free + in_blocks; }
+  };
+  struct Block {
+    SlotRange range;
+    uint32_t from = 0;
+    uint32_t to = 0;
+
+    size_t size() const { return size_t{range.last} - range.first + 1; }
+  };
+
+  uint32_t smallest() const {
+    const auto total = [](const auto& entry) { return entry.second.total(); };
+    return std::ranges::min_element(goals_, {}, total)->first;
+  }
+
+  void give_to_smallest(Block& block) {
+    block.to = smallest();
+    goals_[block.to].in_blocks += block.size();
+  }
+
+  bool shift_free_slot() {
+    const auto rank = [](const auto& entry) {
+      return entry.second.free == 0 ? 0 : entry.second.total();
+    };
+    auto& donor = *std::ranges::max_element(goals_, {}, rank);
+    Goal& fewest = goals_[smallest()];
+    if (rank(donor) <= fewest.total() + 1) return false;
+    --donor.second.free;
+    ++fewest.free;
+    return true;
+  }
+
+  bool shift_block() {
+    const size_t fewest = goals_[smallest()].total();
+    const auto gain = [&](const Block& block) {
+      const size_t lead = goals_[block.to].total() - fewest;
+      return lead > block.size() ? block.size() * (lead - block.size()) : 0;
+    };
+    const auto best = std::ranges::max_element(blocks_.rbegin(), blocks_.rend(), {}, gain);
+    if (best == blocks_.rend() || gain(*best) == 0) return false;
+    goals_[best->to].in_blocks -= best->size();
+    give_to_smallest(*best);
+    return true;
+  }
+
+  std::map<uint32_t, SlotSet> free_slots_;  // by their present shard
+  std::map<uint32_t, Goal> goals_;          // by shard
+  std::vector<Block> blocks_;
+};
 
 }  // namespace
 
@@ -60,24 +155,16 @@ MovePlan plan_move(const Topology& topology, const SlotSet& slots, uint32_t to) 
   return plan;
 }
 
-MovePlan plan_rebalance(const Topology& topology) {
-  SlotCounts goals = slot_counts_of(topology);
-  while (!goals.empty()) {
-    size_t& most = std::ranges::max_element(goals, {}, &SlotCounts::value_type::second)->second;
-    size_t& fewest = smallest_count(goals);
-    if (most - fewest <= 1) break;
-    --most;
-    ++fewest;
-  }
-  return plan_to_reach(topology, goals);
+MovePlan plan_rebalance(const Topology& topology, std::span<const ChangeRule> rules) {
+  SlotGoals goals(topology, rules);
+  goals.balance();
+  return goals.plan();
 }
 
-MovePlan plan_removal(const Topology& topology, uint32_t shard) {
-  SlotCounts goals = slot_counts_of(topology);
-  size_t left = goals[shard];
-  goals.erase(shard);
-  for (; left > 0; --left) ++smallest_count(goals);
-  return plan_to_reach(topology, goals);
+MovePlan plan_removal(const Topology& topology, std::span<const ChangeRule> rules, uint32_t shard) {
+  SlotGoals goals(topology, rules);
+  goals.drain(shard);
+  return goals.plan();
 }
 
 }  // namespace raftkv::client

@@ -1,11 +1,13 @@
-// Which slots go where. A plan follows from the slot map alone, so a new run goes on where an
-// interrupted one has stopped.
+// Which slots go where. A plan follows from the slot map and the rules of the change streams, so a
+// new run goes on where an interrupted one has stopped.
 #pragma once
 
 #include <cstdint>
+#include <span>
 #include <string>
 #include <vector>
 
+#include "base/shard/change_rule.h"
 #include "base/shard/topology.h"
 
 namespace raftkv::client {
@@ -23,9 +25,10 @@ using MovePlan = std::vector<SlotMove>;
 
 // Leaves out the slots that are there already.
 MovePlan plan_move(const Topology& topology, const SlotSet& slots, uint32_t to);
-// The fewest slots after which the shards' counts differ by at most one.
-MovePlan plan_rebalance(const Topology& topology);
+// The fewest slots after which the shards' counts differ by at most one. The range of a rule is
+// never split, so with rules the counts may differ by the size of a range.
+MovePlan plan_rebalance(const Topology& topology, std::span<const ChangeRule> rules);
 // Gives the slots of `shard` to those with the fewest. Requires another shard.
-MovePlan plan_removal(const Topology& topology, uint32_t shard);
+MovePlan plan_removal(const Topology& topology, std::span<const ChangeRule> rules, uint32_t shard);
 
 }  // namespace raftkv::client

@@ -25,7 +25,8 @@ Result<ShardReport> parse_shard_report(const Reply& reply, std::chrono::millisec
   const auto phase = parse_shard_phase(fields["phase"].text);
   auto record = ShardRecord::decode(fields["record"].text);
   const auto self = Topology::decode(fields["self"].text);
-  if (!phase || !record || !self || self->shards.size() != 1) {
+  auto rules = decode_change_rules(fields["change_rules"].text);
+  if (!phase || !rules || !record || !self || self->shards.size() != 1) {
     return std::unexpected(Error{ErrorCode::kErrorReply,
                                  "could not parse the reply to RAFT.SHARD STATE; make sure that "
                                  "raftkv-cli and the nodes are the same version"});
@@ -34,6 +35,7 @@ Result<ShardReport> parse_shard_report(const Reply& reply, std::chrono::millisec
                      .phase = *phase,
                      .record = *std::move(record),
                      .self = self->shards.begin()->second,
+                     .change_rules = *std::move(rules),
                      .import_idle_ms = fields["import_idle_ms"].integer,
                      .keys = fields["keys"].integer,
                      .used_memory = fields["used_memory"].integer,

@@ -9,6 +9,7 @@
 
 #include "base/address.h"
 #include "base/error.h"
+#include "base/shard/change_rule.h"
 #include "base/shard/topology.h"
 #include "client/reply.h"
 
@@ -22,6 +23,7 @@ struct ShardReport {
   ShardPhase phase = ShardPhase::kSingle;
   ShardRecord record{};  // committed; its number is 0 if the group has never joined
   ShardInfo self{};      // its present shard ID and members; grant and revision are 0
+  std::vector<ChangeRule> change_rules{};  // of the slots that it owns
   int64_t import_idle_ms = 0;
   int64_t keys = 0;  // with hidden ones
   int64_t used_memory = 0;

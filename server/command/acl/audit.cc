@@ -46,6 +46,8 @@ constexpr Paraphrase kParaphrases[] = {
     {"raft.backup", "log", 4, "read the log for a backup, starting at index {2}"},
     {"raft.backup", "expect", 4, "asked to monitor the backup at {2}"},
     {"raft.backup", "end", 3, "asked to stop monitoring the backup at {2}"},
+    {"raft.changes", "set", 3, "asked to set the rule of the change stream {2}"},
+    {"raft.changes", "del", 3, "asked to delete the rule of the change stream {2}"},
     {"raft.import", "begin", 5, "asked to resume the import from {3}"},
     {"raft.import", "begin", 4, "asked to start an import from {3}"},
     {"raft.import", "end", 3, "asked to end the import"},

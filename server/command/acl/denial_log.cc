@@ -43,22 +43,18 @@ void DenialLog::add(const DeniedAttempt& denied, uint64_t now_ms) {
 }
 
 void DenialLog::reply(resp::ReplyWriter& reply, size_t count, uint64_t now_ms) const {
-  const auto text_field = [&reply](std::string_view name, std::string_view value) {
-    reply.bulk(name);
-    reply.bulk(value);
-  };
   count = std::min(count, entries_.size());
   reply.array(count);
   for (const Entry& entry : std::views::take(entries_, count)) {
     reply.map(10);
     number_field(reply, "count", entry.count);
-    text_field("reason", entry.reason);
-    text_field("context", entry.context);
-    text_field("object", entry.object);
-    text_field("username", entry.user);
+    text_field(reply, "reason", entry.reason);
+    text_field(reply, "context", entry.context);
+    text_field(reply, "object", entry.object);
+    text_field(reply, "username", entry.user);
     reply.bulk("age-seconds");
     reply.double_value(static_cast<double>(now_ms - std::min(now_ms, entry.updated_ms)) / 1000);
-    text_field("client-info", entry.client);
+    text_field(reply, "client-info", entry.client);
     number_field(reply, "entry-id", entry.id);
     number_field(reply, "timestamp-created", entry.created_ms);
     number_field(reply, "timestamp-last-updated", entry.updated_ms);

@@ -28,11 +28,11 @@ bool has_expired_entries(const data::Keyspace& keyspace, const data::Clock& cloc
   return data::is_due(keyspace.earliest_expiry(), clock.due_until());
 }
 
-// Deletes the key if it has expired.
+// Deletes the key if it has expired. The event comes first, so that listeners can read the value.
 bool expire(DataContext& context, uint32_t database, std::string_view key) {
-  if (!context.databases.at(database).erase_if_due(key, context.clock.due_until())) return false;
-  context.notify_in(database, EventClass::kExpired, "expired", key);
-  return true;
+  const auto notify = [&] { context.notify_in(database, EventClass::kExpired, "expired", key); };
+  return context.databases.at(database).erase_if_due(key, context.clock.due_until(),
+                                                     std::cref(notify));
 }
 
 }  // namespace

@@ -14,11 +14,6 @@
 namespace raftkv::server {
 namespace {
 
-void text_field(resp::ReplyWriter& reply, std::string_view name, std::string_view value) {
-  reply.bulk(name);
-  reply.bulk(value);
-}
-
 // Writes one member for RAFT.MEMBERS LIST. Only the leader knows "active", "match" and "lag"; other
 // nodes write -1.
 void write_member(const ClusterState& cluster, const raft::Status& status, const Member& member,

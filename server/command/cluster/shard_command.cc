@@ -51,6 +51,15 @@ class ShardArgs {
     if (!valid) fail("invalid topology: " + valid.error().text);
     return topology.value_or(Topology());
   }
+  // The optional last argument. Release 1.0 does not know it, so it is omitted if there is no rule.
+  std::vector<ChangeRule> rules(const SlotSet& slots) {
+    if (rest_.empty()) return {};
+    auto rules = decode_change_rules(word()).value_or(std::vector<ChangeRule>());
+    const auto moves = [&slots](const ChangeRule& rule) { return rule.lies_within(slots); };
+    if (rules.empty() || !rest_.empty() || !std::ranges::all_of(rules, moves))
+      fail("invalid change stream rules");
+    return rules;
+  }
   const std::string& error() const { return error_; }
 
  private:
@@ -79,6 +88,7 @@ ShardCall read_shard_call(StateOperation operation, ShardArgs& in) {
     call.token = in.token();
     call.slots = in.slots();
     call.epoch = epoch();
+    call.rules = in.rules(call.slots);
   } else if (operation == StateOperation::kHandOffSlots) {
     call.slots = in.slots();
     call.epoch = epoch();
@@ -86,6 +96,7 @@ ShardCall read_shard_call(StateOperation operation, ShardArgs& in) {
     call.grant_token = in.number("grant token", 0, UINT64_MAX);
     call.replication_id = in.word();
     call.offset = in.number("offset", 0, INT64_MAX);
+    call.rules = in.rules(call.slots);
   } else if (operation == StateOperation::kSetSharedVersion) {
     call.shared_version = version();
     call.definitions_version = version();
@@ -129,20 +140,22 @@ constexpr ArgDoc kTopologyArg = {.name = "topology", .type = "string"};
 constexpr ArgDoc kSlotsArg = {.name = "slots", .type = "string"};
 constexpr ArgDoc kSlotEpochArg = {.name = "epoch", .type = "integer"};
 constexpr ArgDoc kSharedVersionArg = {.name = "shared-version", .type = "integer"};
+constexpr ArgDoc kMovingRulesArg = {.name = "rules", .type = "string", .flags = ArgDoc::kOptional};
 constexpr ArgDoc kShardJoinArguments[] = {
     {.name = "number", .type = "integer"}, kTopologyArg, kSharedVersionArg};
 constexpr ArgDoc kShardAdoptedArguments[] = {kSharedVersionArg,
                                              {.name = "definitions-version", .type = "integer"},
                                              {.name = "settled", .type = "integer"}};
 constexpr ArgDoc kShardImportArguments[] = {
-    {.name = "token", .type = "string"}, kSlotsArg, kSlotEpochArg};
+    {.name = "token", .type = "string"}, kSlotsArg, kSlotEpochArg, kMovingRulesArg};
 constexpr ArgDoc kShardPauseArguments[] = {{.name = "milliseconds", .type = "integer"}};
 constexpr ArgDoc kShardHandoffArguments[] = {kSlotsArg,
                                              kSlotEpochArg,
                                              {.name = "target", .type = "integer"},
                                              {.name = "grant-token", .type = "integer"},
                                              {.name = "replication-id", .type = "string"},
-                                             {.name = "offset", .type = "integer"}};
+                                             {.name = "offset", .type = "integer"},
+                                             kMovingRulesArg};
 
 constexpr CommandFlags kShardFlags = kAdmin | kNoScript | kNoMulti;
 
@@ -150,8 +163,10 @@ template <StateOperation kOperation>
 constexpr CommandSpec shard_write(const char* name, std::span<const ArgDoc> arguments,
                                   const char* summary, const char* remark) {
   const bool by_leader = kOperation >= StateOperation::kEndCleanup;
+  const int words = 2 + static_cast<int>(arguments.size());
+  const bool last_is_optional = !arguments.empty() && arguments.back().flags == ArgDoc::kOptional;
   return {.name = name,
-          .arity = 2 + static_cast<int>(arguments.size()),
+          .arity = last_is_optional ? -(words - 1) : words,
           .flags = kShardFlags | kStateMachine | kHiddenWrite,
           .keys = {},
           .operation = kOperation,
@@ -245,7 +260,8 @@ std::span<const CommandSpec> shard_subcommands() {
       shard_write<kHandOffSlots>("handoff", kShardHandoffArguments,
                                  "Hands off slots to the shard that imported them.",
                                  "Returns `TRYAGAIN` if any writes occurred after `offset`, "
-                                 "and `STALEEPOCH` if the slot move was canceled."),
+                                 "and `STALEEPOCH` if the slot move was canceled or `rules` are "
+                                 "not the current change stream rules of the slots."),
       shard_write<kLeaveCluster>(
           "leave", {}, "Removes this shard from its cluster. The shard must not own any slots.",
           ""),

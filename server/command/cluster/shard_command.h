@@ -6,7 +6,9 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
+#include "base/shard/change_rule.h"
 #include "base/shard/topology.h"
 #include "server/command/core/command.h"
 
@@ -28,6 +30,7 @@ struct ShardCall {
   std::string_view token{};
   std::string_view replication_id{};
   uint64_t offset = 0;
+  std::vector<ChangeRule> rules{};  // IMPORT, HANDOFF: the change stream rules of `slots`
 };
 ShardCall parse_shard_call(StateOperation operation, Args args);
 // The arguments of a validated OFFER or VERIFY.

@@ -243,6 +243,10 @@ enum class StateOperation : uint8_t {
   kApplyImport,
   kEndImport,
   kShowImport,
+  kSetChangeRule,
+  kDeleteChangeRule,
+  kListChangeRules,
+  kCountDroppedEvents,
   // All from here on are subcommands of RAFT.SHARD.
   kShowShard,
   kJoinShard,

@@ -4,8 +4,10 @@
 #include <cstddef>
 #include <cstdint>
 #include <string>
+#include <vector>
 
 #include "server/command/core/key_events.h"
+#include "server/stats/change_stream_status.h"
 #include "storage/data/databases.h"
 
 namespace raftkv::server {
@@ -55,6 +57,7 @@ class DatasetView {
   // The server that the cluster imports from (RAFT.IMPORT); empty unless it is in import mode.
   virtual std::string import_source() const { return {}; }
   virtual ShardStatus shard() const = 0;
+  virtual std::vector<ChangeStreamStatus> change_streams() const { return {}; }
   // notify-keyspace-events
   virtual EventClasses notified_events() const { return {}; }
 };

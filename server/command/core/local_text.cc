@@ -120,6 +120,11 @@ void reply_too_many_arguments(LocalContext& context) {
   context.reply.error(unknown_arguments(context.args));
 }
 
+void text_field(resp::ReplyWriter& reply, std::string_view name, std::string_view value) {
+  reply.bulk(name);
+  reply.bulk(value);
+}
+
 void number_field(resp::ReplyWriter& reply, std::string_view name, uint64_t value) {
   reply.bulk(name);
   reply.integer(static_cast<int64_t>(value));

@@ -48,8 +48,9 @@ struct HostPort {
 };
 HostPort split_address(std::string_view address);
 
-// Writes one entry of a map reply: `name` as a bulk string, and `value` as an integer.
+// These write one entry of a map reply.
 void number_field(resp::ReplyWriter& reply, std::string_view name, uint64_t value);
+void text_field(resp::ReplyWriter& reply, std::string_view name, std::string_view value);
 
 // Replies with Redis's error for a subcommand that got more arguments than it takes.
 void reply_too_many_arguments(LocalContext& context);

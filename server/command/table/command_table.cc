@@ -9,6 +9,7 @@
 #include <cstdlib>
 #include <cstring>
 
+#include "server/command/admin/changes_command.h"
 #include "server/command/admin/import_command.h"
 #include "server/command/cluster/shard_command.h"
 #include "server/command/core/command.h"
@@ -220,6 +221,7 @@ CommandTable::CommandTable() {
   impl->add(snapshot_commands());
   impl->add(once_commands());
   impl->add(import_commands());
+  impl->add(changes_commands());
   impl->add(shard_commands());
   impl->add(test_commands());
   impl->finish();

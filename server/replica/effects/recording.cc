@@ -5,8 +5,8 @@
 #include <iterator>
 #include <utility>
 
+#include "base/printable_key.h"
 #include "server/lua/library.h"
-#include "storage/snapshot/rdb/rdb_reader.h"
 
 namespace raftkv::server {
 
@@ -14,21 +14,21 @@ ReplicationObstacle ReplicationObstacle::field_ttls(std::string_view key) {
   return {Kind::kFieldTtls,
           "a hash has fields with TTLs, which require the replica to run Redis 8 (with "
           "repl-rdb-channel yes) or Valkey 9",
-          storage::printable_key(key)};
+          printable_key(key)};
 }
 
 ReplicationObstacle ReplicationObstacle::released_entries(std::string_view key) {
   return {Kind::kReleasedEntries,
           "a stream has pending entries released by XNACK, which require the replica to run Redis "
           "8.8; claim them with XCLAIM or acknowledge them with XACK",
-          storage::printable_key(key)};
+          printable_key(key)};
 }
 
 ReplicationObstacle ReplicationObstacle::unportable_text(std::string_view key) {
   return {Kind::kForAll,
           "a stream has a field of exactly 16378 or 2097146 bytes, which Redis 8 and Valkey read "
           "incorrectly; delete that entry with XDEL",
-          storage::printable_key(key)};
+          printable_key(key)};
 }
 
 ReplicationObstacle ReplicationObstacle::idempotency() {
@@ -54,7 +54,7 @@ std::optional<ReplicationObstacle> ReplicationObstacle::of_type(data::Type type,
       fmt::format("{}; if all external replicas have the module, set external_replica_modules",
                   bloom ? "a Bloom filter requires the replica to run Redis with the bf module"
                         : "a JSON document requires a JSON module on the replica"),
-      storage::printable_key(key)};
+      printable_key(key)};
 }
 
 ReplicationObstacle::Effect ReplicationObstacle::effect_on(const ReplicaHandshake& replica) const {

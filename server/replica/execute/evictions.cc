@@ -32,6 +32,17 @@ std::vector<DatabaseKey> keys_in_records(std::string_view records) {
   return keys;
 }
 
+// True if the item has deleted all keys that it has written. That may still take a little memory,
+// when the hash table merges two buckets.
+bool only_deletes_keys(const Item& item, const StateMachine& state) {
+  if (item.memory_class() != MemoryClass::kSlack) return false;
+  std::vector<DatabaseKey> keys = keys_in_records(item.records());
+  std::erase_if(keys, [&state](const auto& key) { return state.change_rules().is_stream(key); });
+  return !keys.empty() && std::ranges::none_of(keys, [&state](const DatabaseKey& key) {
+    return state.keyspace(key.database).find_stored(key.key) != nullptr;
+  });
+}
+
 }  // namespace
 
 void Evictions::make_room(Item& item, size_t used_before) {
@@ -42,7 +53,7 @@ void Evictions::make_room(Item& item, size_t used_before) {
     const size_t target = std::max<size_t>(memory_.limits().smallest(), used_before);
     evicted = evict(item, target, SIZE_MAX, keys_in_records(item.records()));
   }
-  if (memory_.used() <= std::max(most, used_before)) return;
+  if (memory_.used() <= std::max(most, used_before) || only_deletes_keys(item, state_)) return;
   item.stop(kTooMuchDataError);
   for (; evicted > 0; --evicted) state_.counter().uncount_call(evict_command());
 }
@@ -75,6 +86,8 @@ size_t Evictions::evict(Item& item, size_t target, size_t keys_max,
     resp::ReplyWriter reply(discarded_reply_);
     item.run(evict_command(), words, key->database, reply, nullptr);
     discarded_reply_.clear();
+    // Later turns make room for the events, or one write could evict keys until a stream is full.
+    target += item.append_change_events();
   }
   return keys;
 }

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/replica/execute/change_writer.h"
+
 namespace raftkv::server {
 
 namespace {
@@ -11,6 +13,7 @@ namespace {
 // have added. This bounds the pause when a million keys expire at once, and yet expiry keeps up
 // with any load. Readers do not see the other keys any more.
 constexpr size_t kExpiredPerTurn = 2000;
+constexpr size_t kExpiryEventBytes = size_t{1} << 20;
 // The longest timer. A key's expire time may be any 64-bit number of milliseconds, which would
 // overflow in microseconds.
 constexpr data::TimeMs kExpiryTimerMaxMs = 24 * 3'600'000;
@@ -98,6 +101,8 @@ void Executor::begin(Requester* requester, const View& view) {
 }
 
 Outcome Executor::end() {
+  if (item_.affects_change_streams()) [[unlikely]]
+    append_change_events();
   item_.check_ceiling();
   item_.remove_ceiling();
   const bool limited = !item_.is_mandatory();
@@ -134,6 +139,12 @@ Outcome Executor::end() {
   }
   feed_.end_item(outcome.logged ? outcome.gate.batch : 0);
   return outcome;
+}
+
+// Events must not turn a DEL into a write that OOM refuses. The streams have their own limits.
+void Executor::append_change_events() {
+  const size_t growth = item_.append_change_events();
+  if (item_.memory_class() == MemoryClass::kSlack) memory_used_before_ += growth;
 }
 
 // Adds a ReadIndex round to `gate`, to prove that this node led when the read ran. Not needed if
@@ -230,8 +241,7 @@ void Executor::expire_keys() {
     // have logged: one COPY of a hash adds any number of TTLs, and must not cause a long pause.
     const size_t added =
         std::min(ttls - std::min(ttls, ttl_count_after_expiry_), bytes_since_expiry_);
-    const size_t limit = kExpiredPerTurn + added;
-    execute_without_client([limit](Item& item) { item.expire(limit); });
+    expire_in_slices(kExpiredPerTurn + added);
     expiry_lags_ = data::is_due(state_.next_expiry(), item_.replay_inputs().time_ms());
     next_expiry_us_ = began_us + consensus_.options().expire_interval_us;
     if (expiry_lags_) {
@@ -243,6 +253,24 @@ void Executor::expire_keys() {
   }
   ttl_count_after_expiry_ = count_ttls(databases);
   bytes_since_expiry_ = 0;
+}
+
+// The event of an expired key may carry its value. So with change streams, an item expires only as
+// many keys as fit into kExpiryEventBytes in the worst case. The turn may log that much, plus what
+// its writes have logged, so that expiry keeps up.
+void Executor::expire_in_slices(size_t limit) {
+  const ChangeRules& rules = state_.change_rules();
+  size_t bytes_per_key = 0;
+  for (size_t rule = 0; rule < rules.size(); ++rule)
+    bytes_per_key += kEventKeyBytesMax + rules.at(rule).value_bytes_max;
+  const size_t slice = rules.empty() ? limit : kExpiryEventBytes / bytes_per_key + 1;
+  const size_t bytes_end = 2 * bytes_since_expiry_ + kExpiryEventBytes;
+  size_t expired = 0;
+  do {
+    execute_without_client([&](Item& item) { expired = item.expire(std::min(slice, limit)); });
+    limit -= expired;
+  } while (expired == slice && limit != 0 && bytes_since_expiry_ < bytes_end &&
+           may_write_ignoring_back_pressure());
 }
 
 // When to begin a batch that only expires keys. UINT64_MAX: never, unless something changes.

@@ -139,7 +139,9 @@ class Executor {
   void deliver(Gate gate, uint64_t author);
   void finish_scripts();
   void cache_scripts_of_read();
+  void append_change_events();
   void expire_keys();
+  void expire_in_slices(size_t limit);
   raft::MonotonicUs expiry_deadline() const;
 
   Consensus& consensus_;

@@ -5,12 +5,12 @@
 
 #include <vector>
 
+#include "base/printable_key.h"
 #include "base/shard/mover_frames.h"
 #include "resp/request_parser.h"
 #include "server/command/admin/import_command.h"
 #include "server/command/core/local_text.h"
 #include "server/replica/execute/item.h"
-#include "storage/snapshot/rdb/rdb_reader.h"
 
 namespace raftkv::server {
 
@@ -45,8 +45,8 @@ void Item::apply_import(const CommandSpec& spec, Args args, resp::ReplyWriter& r
     refused.push_back(index);
     if (refused.size() > 1) continue;
     first_refusal =
-        fmt::format("the command {} {} failed in database {}: {}", storage::printable_key(words[0]),
-                    storage::printable_key(words.size() > 1 ? words[1] : ""), database, error);
+        fmt::format("the command {} {} failed in database {}: {}", printable_key(words[0]),
+                    printable_key(words.size() > 1 ? words[1] : ""), database, error);
   }
   if (!refused.empty()) stop(fmt::format("REFUSED {} {}", fmt::join(refused, ","), first_refusal));
 }
@@ -75,10 +75,10 @@ std::string Item::run_imported(Args args, uint32_t& database) {
     stop(acl::denial_error(denial, requester_->client.login.user));
     return "";
   }
-  imported_reply_.clear();
-  resp::ReplyWriter reply(imported_reply_);
+  unread_reply_.clear();
+  resp::ReplyWriter reply(unread_reply_);
   run(*spec, args, database, reply, nullptr);
-  const std::string& text = imported_reply_.text();
+  const std::string& text = unread_reply_.text();
   std::string line = text.empty() ? "" : text.substr(1, text.find('\r') - 1);
   if (text.starts_with('-')) return line;
   const bool reads_hyperloglog =

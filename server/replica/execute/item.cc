@@ -131,6 +131,10 @@ void Item::run(const CommandSpec& spec, Args args, uint32_t database, resp::Repl
     depend_on_all();
     return stop(read_only_error(state_.import().source()));
   }
+  if (!state_.change_rules().empty()) [[unlikely]] {
+    caller.listener = changes_.listener(caller.listener);
+    changes_.before_write(spec, args, database);
+  }
   caller.recorder = recorder_.this_if_recording();
   if (spec.data != nullptr) return run_write(spec, args, database, reply, caller);
   run_own_write(spec, args, database, reply, caller);
@@ -153,6 +157,8 @@ void Item::run_own_write(const CommandSpec& spec, Args args, uint32_t database,
   if (operation == StateOperation::kChangeUsers) return change_users(spec, args, reply, caller);
   if (operation == StateOperation::kApplyImport) return apply_import(spec, args, reply, caller);
   if (spec.concerns_shards()) return run_shard_command(spec, args, reply, caller);
+  if (operation == StateOperation::kSetChangeRule || operation == StateOperation::kDeleteChangeRule)
+    return change_rule(spec, args, database, reply, caller);
   if (rejects_foreign_session(spec, args, reply)) return;
   if (spec.audited) audit(acl::Audit::describe(requester_->client, spec, args));
   if (operation != StateOperation::kOpenSession)
@@ -277,18 +283,20 @@ void Item::add_record(Args args, uint32_t database, std::string_view pattern_res
     stop(entry_too_large_error(limit));
 }
 
-void Item::expire(size_t limit) {
+size_t Item::expire(size_t limit) {
+  KeyListener* const listener = changes_.listener(observers_.listener());
   size_t steps = 0;
   if (recorder_.this_if_recording() != nullptr) {
-    steps = state_.expire(limit, recorder_.begin(Propagation::kExpiration, observers_.listener()));
+    steps = state_.expire(limit, recorder_.begin(Propagation::kExpiration, listener));
     recorder_.end(nullptr);
   } else {
-    steps = state_.expire(limit, observers_.listener());
+    steps = state_.expire(limit, listener);
   }
   data::UndoLog& undo = state_.databases().undo();
   // Also a pass that only sets importing keys aside is logged, so that the followers keep pace.
   if (state_.shard().imports_slots()) undo.add([] {}, 0);
   if (undo.position() != savepoint_) append_expiry(records_, steps);
+  return steps;
 }
 
 bool Item::exists(const DatabaseKeyView& key) {

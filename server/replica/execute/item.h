@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -18,6 +19,7 @@
 #include "server/command/core/host.h"
 #include "server/command/core/session_commands.h"
 #include "server/replica/core/consensus.h"
+#include "server/replica/execute/change_collector.h"
 #include "server/replica/feed/change_feed.h"
 #include "server/replica/format/payload.h"
 #include "server/replica/memory/memory_budget.h"
@@ -109,8 +111,16 @@ class Item {
   size_t publish(Publication publication);
   // CLIENT TRACKING: the client may cache the keys of this call.
   void track_read_keys(const CommandSpec& spec, Args args);
-  // Deletes up to `limit` expired keys.
-  void expire(size_t limit);
+  // Deletes up to `limit` expired keys and fields, and returns how many.
+  size_t expire(size_t limit);
+
+  // True if writes since the last append_change_events() have affected a change stream.
+  bool affects_change_streams() const { return !changes_.empty(); }
+  // Appends the events of those writes. Stops the item if a change stream refuses them. Returns
+  // by how many bytes the streams have grown.
+  size_t append_change_events();
+  // For ChangeWriter: runs a write that needs no permission and causes no further events.
+  void run_on_change_stream(const ChangeRule& rule, const CommandSpec& spec, Args args);
 
   // Aborts the item, so it has no effect. The client gets `error`, which has neither '-' nor CRLF.
   void stop(std::string_view error);
@@ -179,6 +189,11 @@ class Item {
   void apply_import(const CommandSpec& spec, Args args, resp::ReplyWriter& reply,
                     const Caller& caller);
   std::string run_imported(Args args, uint32_t& database);
+  // change_calls.cc
+  void change_rule(const CommandSpec& spec, Args args, uint32_t database, resp::ReplyWriter& reply,
+                   const Caller& caller);
+  std::string validate_rule(const ChangeRule& rule) const;
+  std::string validate_rule_limits(std::span<const ChangeRule> added) const;
   // shard_calls.cc
   bool admits_by_slot(const CommandSpec& spec, Args args, resp::ReplyWriter& reply);
   void run_shard_command(const CommandSpec& spec, Args args, resp::ReplyWriter& reply,
@@ -201,6 +216,7 @@ class Item {
   const Gates& gates_;
   const ChangeFeed& feed_;
   WriteRecorder& recorder_;
+  ChangeCollector changes_{state_};
 
   Requester* requester_ = nullptr;
   View::Kind view_ = View::Kind::kNone;
@@ -223,7 +239,7 @@ class Item {
   bool saw_uncommitted_expiry_ = false;
   bool is_import_batch_ = false;  // it is a batch of an import, and may write keys in import mode
   std::string_view imported_pattern_results_;  // of the present command of such a batch
-  resp::ReplyBuffer imported_reply_ = resp::ReplyBuffer::unread();
+  resp::ReplyBuffer unread_reply_ = resp::ReplyBuffer::unread();
 };
 
 }  // namespace raftkv::server

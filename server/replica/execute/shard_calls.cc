@@ -71,8 +71,9 @@ void Item::run_shard_command(const CommandSpec& spec, Args args, resp::ReplyWrit
   } else {
     run_write(spec, args, 0, reply, caller);
   }
-  // A topology is too long for the audit trail.
-  const size_t shown = call.topology.cluster_id.empty() ? args.size() : 2;
+  // Topologies and rules are too long for the audit trail.
+  const size_t shown =
+      call.topology.cluster_id.empty() ? args.size() - (call.rules.empty() ? 0 : 1) : 2;
   if (wrote()) audit(acl::Audit::describe(requester_->client, args.first(shown)));
 }
 
@@ -92,6 +93,7 @@ std::string Item::validate_shard_call(StateOperation operation, const ShardCall&
     return "";
   }
   if (std::string error = shard.down_error(); !error.empty()) return error;
+  if (operation == StateOperation::kImportSlots) return validate_rule_limits(call.rules);
   if (operation == StateOperation::kHandOffSlots) {
     if (state_.import().active())
       return "ERR a shard cannot hand off slots while an import is in progress";
@@ -99,6 +101,12 @@ std::string Item::validate_shard_call(StateOperation operation, const ShardCall&
     if (!feed_.has_no_write_after(call.replication_id, call.offset))
       return "TRYAGAIN the replication stream has ended, or there have been writes since this "
              "offset";
+    const auto rules = rules_moving_with(state_.change_rules().within(SlotSet::all()), call.slots);
+    if (!rules) return "ERR " + rules.error().text;
+    if (*rules != call.rules) {
+      return "STALEEPOCH the target does not have the current change stream rules of these slots; "
+             "repeat the move with the raftkv-cli of this release";
+    }
   }
   return "";
 }
@@ -117,19 +125,17 @@ void Item::show_shard(const CommandSpec& spec, resp::ReplyWriter& reply) {
   host.clients.for_each([&](const ClientState& client) {
     plain_clients += (client.standalone || client.sentinel) && client.id != requester_->client.id;
   });
-  const auto text_field = [&reply](std::string_view name, std::string_view value) {
-    reply.bulk(name);
-    reply.bulk(value);
-  };
   const acl::UserSet& users = state_.users().executed();
   const bool password_required = host.services.access().password_required();
   const bool password_in_log = users.changes != 0 && !users.find(acl::kDefaultUser)->nopass();
   const ShardLink* own = link_to(shard.number(), host.cluster.shard_links());
-  reply.map(15);
+  reply.map(16);
   number_field(reply, "number", shard.number());
-  text_field("phase", name_of(shard.phase()));
-  text_field("record", shard.record().encode());
-  text_field("self", self.encode());
+  text_field(reply, "phase", name_of(shard.phase()));
+  text_field(reply, "record", shard.record().encode());
+  text_field(reply, "self", self.encode());
+  text_field(reply, "change_rules",
+             encode_change_rules(state_.change_rules().within(shard.record().owned())));
   number_field(reply, "import_idle_ms", static_cast<uint64_t>(state_.import().idle_ms(clock_.now)));
   number_field(reply, "keys", state_.databases().size());
   number_field(reply, "used_memory", memory_.used());
@@ -141,7 +147,7 @@ void Item::show_shard(const CommandSpec& spec, resp::ReplyWriter& reply) {
   number_field(reply, "cluster_version", state_.cluster_version());
   number_field(reply, "cross_slot_calls", state_.counter().stats().cross_slot_calls);
   number_field(reply, "plain_clients", plain_clients);
-  text_field("password", !password_required ? "none" : password_in_log ? "shared" : "own");
+  text_field(reply, "password", !password_required ? "none" : password_in_log ? "shared" : "own");
 }
 
 }  // namespace raftkv::server

@@ -22,6 +22,22 @@ size_t evictable_key_count(const Keyspace& keyspace, const EvictionPolicy& polic
   return policy.keys == Keys::kAll ? keyspace.size() : keyspace.size_with_expiry();
 }
 
+// A blocked change stream cannot drop events. If they took about as much memory as the evicted
+// keys, eviction would delete all keys and free nothing.
+bool outweighs_its_events(const StateMachine& state, uint32_t database, const data::Entry& entry) {
+  constexpr size_t kEventOverheadBytes = 64;
+  const std::string_view key = data::key_of(entry);
+  size_t bytes = 0;
+  for (size_t index = 0; index < state.change_rules().size(); ++index) {
+    const ChangeRule& rule = state.change_rules().at(index);
+    if (rule.database == database && rule.reports(ChangeOp::kEvicted) && rule.matches(key) &&
+        is_blocked(rule, state.databases())) {
+      bytes += key.size() + kEventOverheadBytes;
+    }
+  }
+  return data::memory_of(entry) >= 2 * bytes;
+}
+
 }  // namespace
 
 bool Evictor::has_candidates() const {
@@ -34,7 +50,8 @@ bool Evictor::has_candidates() const {
   return any;
 }
 
-bool Evictor::is_evictable(const data::Entry& entry) const {
+bool Evictor::is_evictable(uint32_t database, const data::Entry& entry) const {
+  if (state_.change_rules().is_stream({database, data::key_of(entry)})) return false;
   if (state_.shard().imports(data::key_of(entry))) return false;
   return state_.settings().eviction.policy.keys == Keys::kAll ||
          data::expiry_of(entry) != data::kNoExpiry;
@@ -87,7 +104,7 @@ bool Evictor::sample_keys(data::TimeMs now) {
   while (found < wanted && looked_at < looked_at_max) {
     cursor = keyspace.scan(cursor, wanted - found, [&](const data::Entry& entry) {
       ++looked_at;
-      if (!is_evictable(entry)) return;
+      if (!is_evictable(*database, entry)) return;
       ++found;
       add_to_pool(*database, entry, now);
     });
@@ -128,7 +145,9 @@ std::optional<DatabaseKey> Evictor::take_best(data::TimeMs now,
     if (std::binary_search(spared.begin(), spared.end(), best.key, DatabaseKeyLess())) continue;
     data::Clock clock = data::Clock::at(now);
     const data::Entry* entry = state_.databases().at(best.key.database).find(best.key.key, clock);
-    if (entry != nullptr && is_evictable(*entry) && score_of(*entry, now) >= best.score) {
+    if (entry != nullptr && is_evictable(best.key.database, *entry) &&
+        score_of(*entry, now) >= best.score &&
+        outweighs_its_events(state_, best.key.database, *entry)) {
       return std::move(best.key);
     }
   }

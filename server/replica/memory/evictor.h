@@ -37,7 +37,7 @@ class Evictor {
     Score score = 0;
   };
 
-  bool is_evictable(const data::Entry& entry) const;
+  bool is_evictable(uint32_t database, const data::Entry& entry) const;
   Score score_of(const data::Entry& entry, data::TimeMs now) const;
   std::optional<uint32_t> pick_random_database();
   bool sample_keys(data::TimeMs now);

@@ -7,8 +7,10 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/printable_key.h"
 #include "resp/translate_reply.h"
 #include "server/command/acl/changes.h"
+#include "server/command/admin/changes_command.h"
 #include "server/command/scripting/eval_command.h"
 #include "server/replica/state/state_machine.h"
 
@@ -140,19 +142,43 @@ void StateMachine::run_operation(const CommandSpec& spec, DataContext& context) 
                            std::max(replay_inputs_.time_us, log_time_us_), context.reply);
     case StateOperation::kBeginImport:
     case StateOperation::kEndImport:
-      if (shard_.imports_slots()) {
-        return context.reply.error(
-            "ERR this shard is importing slots; to cancel the import, run 'raftkv-cli shards "
-            "abort'");
-      }
-      [[fallthrough]];
     case StateOperation::kApplyImport:
     case StateOperation::kShowImport:
-      return import_.run(spec.operation, context,
-                         databases_.size() == 0 && libraries().all().empty());
+      return run_import_operation(spec.operation, context);
+    case StateOperation::kSetChangeRule:
+    case StateOperation::kDeleteChangeRule:
+    case StateOperation::kCountDroppedEvents:
+      return change_rules_.run(spec.operation, context);
+    case StateOperation::kListChangeRules:
+      return reply_change_streams(change_streams(context.clock.now), context.reply);
     default:
-      return shard_.run(spec.operation, context, import_);
+      return run_shard_operation(spec.operation, context);
   }
+}
+
+void StateMachine::run_import_operation(StateOperation operation, DataContext& context) {
+  const bool begins = operation == StateOperation::kBeginImport;
+  if ((begins || operation == StateOperation::kEndImport) && shard_.imports_slots()) {
+    return context.reply.error(
+        "ERR this shard is importing slots; to cancel the import, run 'raftkv-cli shards abort'");
+  }
+  if (begins && !change_rules_.empty()) {
+    return context.reply.error(fmt::format(
+        "ERR an import requires an empty cluster, but this one has the change stream {}. Delete "
+        "its rule with RAFT.CHANGES DEL, then the key, and recreate it after the cutover",
+        printable_key(change_rules_.at(0).stream)));
+  }
+  import_.run(operation, context, databases_.size() == 0 && libraries().all().empty());
+}
+
+// A shard has a change stream rule for exactly as long as it owns or imports the rule's slots.
+void StateMachine::run_shard_operation(StateOperation operation, DataContext& context) {
+  const ShardCall call = parse_shard_call(operation, context.args);
+  if (!call.rules.empty() && !context.require_version(kChangeStreamsVersion)) return;
+  const bool was_importing = shard_.imports_slots();
+  shard_.run(operation, call, context, import_);
+  if (shard_.imports_slots() && !was_importing) change_rules_.set(call.rules, databases_.undo());
+  change_rules_.keep_only(shard_.record().owned() | shard_.record().importing, databases_.undo());
 }
 
 bool StateMachine::has_foreign_key(const WrappedCommand& command) const {
@@ -269,7 +295,7 @@ data::Keyspace::Digest StateMachine::digest_of_parts() const {
   data::Keyspace::Digest sum{.low = cluster_version(), .high = 0};
   for (const data::Keyspace::Digest& part :
        {once_.digest(), scripts_.digest(), libraries_.digest(), settings_.digest(), users_.digest(),
-        backups_.digest(), import_.digest(), shard_.digest()}) {
+        backups_.digest(), import_.digest(), shard_.digest(), change_rules_.digest()}) {
     sum.low += part.low;
     sum.high += part.high;
   }

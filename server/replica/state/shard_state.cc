@@ -159,8 +159,8 @@ data::Keyspace::Digest ShardState::digest() const {
 
 // --- changes -------------------------------------------------------------------------------------
 
-void ShardState::run(StateOperation operation, DataContext& context, ImportState& import) {
-  const ShardCall call = parse_shard_call(operation, context.args);
+void ShardState::run(StateOperation operation, const ShardCall& call, DataContext& context,
+                     ImportState& import) {
   if (operation == StateOperation::kJoinShard) return join(call, context, import);
   if (record_.number == 0)
     return context.reply.error("ERR sharding is not set up on this node; see 'raftkv-cli shards'");

@@ -83,7 +83,8 @@ class ShardState final : public storage::SnapshotPart {
   // --- changes
 
   // Executes a write of RAFT.SHARD, which may begin or end `import`.
-  void run(StateOperation operation, DataContext& context, ImportState& import);
+  void run(StateOperation operation, const ShardCall& call, DataContext& context,
+           ImportState& import);
   // Call this when a command has changed users, libraries or cluster-wide settings.
   void count_shared_change(bool of_users, data::UndoLog& undo);
   void restore(ShardRecord record);

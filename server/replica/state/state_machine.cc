@@ -93,6 +93,14 @@ Result<LoadedState> decode_loaded_state(storage::LoadedSnapshot snapshot) {
       state.shard = *std::move(shard);
       continue;
     }
+    if (name == ChangeRules::kName) {
+      auto rules = ChangeRules::decode(bytes);
+      if (!rules)
+        return std::unexpected("could not load the snapshot's change streams: " +
+                               rules.error().text);
+      state.change_rules = *std::move(rules);
+      continue;
+    }
     if (name != OnceTable::kName) {
       return std::unexpected("the snapshot contains the section '" + name +
                              "', which this release does not support; upgrade this node");
@@ -103,6 +111,13 @@ Result<LoadedState> decode_loaded_state(storage::LoadedSnapshot snapshot) {
     state.once = *std::move(once);
   }
   return state;
+}
+
+std::vector<storage::SnapshotPart*> StateMachine::parts() {
+  std::vector<storage::SnapshotPart*> all = {&once_,  &scripts_, &libraries_, &settings_,
+                                             &users_, &backups_, &import_,    &shard_};
+  if (!change_rules_.empty()) all.push_back(&change_rules_);
+  return all;
 }
 
 void StateMachine::drop_data() {
@@ -121,6 +136,7 @@ void StateMachine::restore(LoadedState state) {
   backups_ = std::move(state.backups);
   import_ = std::move(state.import);
   shard_.restore(std::move(state.shard));
+  change_rules_ = std::move(state.change_rules);
   users_.restore(std::move(state.users));
   users_.applied(state.meta.index);
   databases_.replace_contents(std::move(state.databases));

@@ -1,7 +1,7 @@
 // The replicated state and its position in the log: the dataset, the sessions of RAFT.ONCE,
-// scripts, libraries, settings, users, import mode and the shard. The same code runs a write on the
-// leader, before its entry is in the log, and on followers, after it is committed. Loop thread
-// only.
+// scripts, libraries, settings, users, import mode, the shard and change stream rules. The same
+// code runs a write on the leader, before its entry is in the log, and on followers, after it is
+// committed. Loop thread only.
 #pragma once
 
 #include <cstdint>
@@ -20,6 +20,7 @@
 #include "server/command/transaction/once_command.h"
 #include "server/replica/format/payload.h"
 #include "server/replica/state/backup_records.h"
+#include "server/replica/state/change_rules.h"
 #include "server/replica/state/command_counter.h"
 #include "server/replica/state/import_state.h"
 #include "server/replica/state/library_table.h"
@@ -45,6 +46,7 @@ struct LoadedState {
   BackupRecords backups{};
   ImportState import{};
   ShardRecord shard{};
+  ChangeRules change_rules{};
 };
 // Decodes the parts of a snapshot that are not keys. With many sessions this takes some time, so
 // call it in the thread that loads the file. The error says what is wrong with these parts.
@@ -135,6 +137,12 @@ class StateMachine {
   bool in_import_mode() const { return import_.active() && !shard_.imports_slots(); }
   ShardState& shard() { return shard_; }
   const ShardState& shard() const { return shard_; }
+  ChangeRules& change_rules() { return change_rules_; }
+  const ChangeRules& change_rules() const { return change_rules_; }
+  // The change streams of the slots that this shard owns. `now`: the log's time.
+  std::vector<ChangeStreamStatus> change_streams(data::TimeMs now) const {
+    return change_rules_.status(shard_.record().owned(), databases_, now);
+  }
   // The earliest expire time that expire() acts on; data::kNoExpiry if there is none.
   data::TimeMs next_expiry() const {
     return in_import_mode() ? data::kNoExpiry : databases_.earliest_expiry();
@@ -155,9 +163,7 @@ class StateMachine {
   data::UndoLog::Position scripts_changed_at() const { return scripts_changed_at_; }
   ScriptStats script_stats() const;  // of scripts and of libraries
   // The replicated state other than keys, for a snapshot.
-  std::vector<storage::SnapshotPart*> parts() {
-    return {&once_, &scripts_, &libraries_, &settings_, &users_, &backups_, &import_, &shard_};
-  }
+  std::vector<storage::SnapshotPart*> parts();
   // Replaces the state with that of a snapshot. The old dataset is freed later, in slices
   // (data::Databases::work_slice).
   void restore(LoadedState state);
@@ -185,6 +191,8 @@ class StateMachine {
   // once_apply.cc: commands of the state machine itself
   void run_internal_command(const CommandSpec& spec, DataContext& context);
   void run_operation(const CommandSpec& spec, DataContext& context);
+  void run_import_operation(StateOperation operation, DataContext& context);
+  void run_shard_operation(StateOperation operation, DataContext& context);
   bool run_once(DataContext& context, const Caller& caller);
   bool run_wrapped_command(const WrappedCommand& command, DataContext& context,
                            resp::ReplyWriter& reply, const Caller& caller);
@@ -199,6 +207,7 @@ class StateMachine {
   BackupRecords backups_;
   ImportState import_;
   ShardState shard_;
+  ChangeRules change_rules_;
   data::AccessMeter access_meter_;
   resp::ReplyBuffer once_reply_;  // for the command that RAFT.ONCE carries, while it runs
   CommandCounter counter_;

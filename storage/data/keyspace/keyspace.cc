@@ -51,6 +51,10 @@ const Entry* Keyspace::find(std::string_view key, Clock& clock) const {
   return nullptr;
 }
 
+const Entry* Keyspace::find_stored(std::string_view key) const {
+  return std::as_const(impl_->live->table).find(key, impl_->look_up(key));
+}
+
 void Keyspace::prefetch(std::span<const std::string_view> keys) const {
   const Table& table = impl_->live->table;
   uint64_t hashes[kPrefetchBatch];
@@ -232,10 +236,12 @@ bool Keyspace::erase(std::string_view key) {
   return impl_->erase(key, impl_->look_up(key));
 }
 
-bool Keyspace::erase_if_due(std::string_view key, TimeMs now) {
-  const Table& table = impl_->live->table;
-  const Entry* entry = table.find(key, impl_->look_up(key));
-  return entry != nullptr && is_due(entry->expiry(), now) && erase(key);
+bool Keyspace::erase_if_due(std::string_view key, TimeMs now,
+                            const std::function<void()>& on_expired) {
+  const Entry* entry = find_stored(key);
+  if (entry == nullptr || !is_due(entry->expiry(), now)) return false;
+  if (on_expired) on_expired();
+  return erase(key);
 }
 
 bool Keyspace::set_expiry(std::string_view key, TimeMs expiry) {

@@ -90,6 +90,8 @@ class Stream {
   explicit Stream(std::span<const BTree> trees) : entries_(trees[0]), metadata_tree_(trees[1]) {}
 
   uint64_t size() const { return entries_.size(); }
+  // The bytes that the entries take, without the groups. May differ between replicas.
+  size_t entries_memory() const { return entries_.memory(); }
   Head head() const;
   StreamId first_id() const { return size() == 0 ? StreamId{} : at(0).id(); }
   Iterator at(uint64_t rank) const { return {entries_.at(rank), names()}; }

@@ -5,28 +5,13 @@
 #include <utility>
 
 #include "base/parse_number.h"
+#include "base/printable_key.h"
 #include "storage/snapshot/format/rdb_format.h"
 #include "storage/snapshot/rdb/codec.h"
 #include "storage/snapshot/rdb/shift_expiry.h"
 #include "storage/snapshot/rdb/unsupported.h"
 
 namespace raftkv::storage {
-
-std::string printable_key(std::string_view key) {
-  constexpr size_t kShownMax = 64;
-  std::string text = "'";
-  for (const char c : key.substr(0, kShownMax)) {
-    const auto byte = static_cast<unsigned char>(c);
-    if (byte < 0x20 || byte >= 0x7f || c == '\'' || c == '\\') {
-      text += fmt::format("\\x{:02x}", byte);
-    } else {
-      text += c;
-    }
-  }
-  text += "'";
-  if (key.size() > kShownMax) text += fmt::format("... ({} bytes)", key.size());
-  return text;
-}
 
 RdbReader::RdbReader(ByteSource& source, RdbReaderOptions options)
     : input_(source), options_(options) {}

@@ -110,7 +110,4 @@ class RdbReader {
 // Stores the key that was read in its database. False if the database has that key already.
 [[nodiscard]] bool store_key(const RdbReader& reader, data::Databases& databases);
 
-// A key as text for messages: bytes that can't be printed are escaped, and a long key is shortened.
-std::string printable_key(std::string_view key);
-
 }  // namespace raftkv::storage

@@ -10,7 +10,7 @@ import subprocess
 import tempfile
 import unittest
 
-from tests.harness.cluster import NEXT_SERVER, ROOT, SERVER, Cluster, Node, main, until
+from tests.harness.cluster import NEXT_SERVER, ROOT, SERVER, Cluster, Node, main, newest_cluster_version, until
 from tests.harness.load import Load, check_writes
 
 OLD_SERVER = os.environ.get("RAFTKV_OLD_SERVER", SERVER)
@@ -94,7 +94,8 @@ class Upgrade(unittest.TestCase):
             until(lambda: cluster.run_cli("upgrade", "finish").returncode == 0, 30, "the end of the upgrade")
             self.assertEqual(cluster.call(*NEW_COMMAND), 1)
             # This raftkv-cli is of the old release. It archives the log, so a restore has to replay the upgrade.
-            self.assertIn("supports only versions up to 1; use a newer release", cluster.run_cli("backup", "--to", f"{home}/archive").stderr)
+            refusal = f"supports only versions up to {newest_cluster_version()}; use a newer release"
+            self.assertIn(refusal, cluster.run_cli("backup", "--to", f"{home}/archive").stderr)
             restore = (f"--restore={home}/archive", f"--restore_out={home}/out.rdb", "--print_json")
             self.assertIn("a newer release is required to replay the log", json.loads(run(OLD_SERVER, *restore).stdout)["error"])
             self.assertEqual(json.loads(run(NEXT_SERVER, *restore).stdout)["keys"], 1)
@@ -110,7 +111,7 @@ class Upgrade(unittest.TestCase):
             self.assertEqual(cluster.nodes[0].raft()["raft_voters"], "1")
 
     def test_a_new_release_can_found_a_cluster_that_can_roll_back(self):
-        with cluster_of(1, old=False, flags=["--max_cluster_version=1"]) as cluster:
+        with cluster_of(1, old=False, flags=[f"--max_cluster_version={newest_cluster_version(OLD_SERVER)}"]) as cluster:
             self.assert_refuses_new_command(cluster)
             self.assertEqual(cluster.call("SET", "key", "value"), "OK")
             roll(cluster, cluster.nodes, old=True)

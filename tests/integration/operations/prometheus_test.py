@@ -128,6 +128,7 @@ class Prometheus(ClusterTestCase):
 
         until(scraped, 60, "all nodes are scraped")
         self.cluster.nodes[0].call("NONSENSE")  # errors have a metric once there was one
+        self.assertEqual(self.cluster.call("RAFT.CHANGES", "SET", "changes"), "OK")  # and change streams while a rule exists
         named = set(re.findall(ONE_SHARD_METRIC, read(RULES)))
         self.assertGreater(len(named), 10)
         until(lambda: named <= set(self.ask("label/__name__/values")), 30, "the nodes have all metrics of the alerts")

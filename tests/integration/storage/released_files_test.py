@@ -48,7 +48,8 @@ class ReleasedFiles(unittest.TestCase):
             (node,) = cluster.nodes
             unpack(release, node.home, "data")
             with self.subTest(release=release), cluster, node.connect() as client:
-                self.assertEqual(f"version-{node.raft()['raft_cluster_version']}", os.path.basename(release))
+                version = int(node.raft()["raft_cluster_version"])
+                self.assertEqual(f"version-{version}", os.path.basename(release))
                 # The node computes the digests that its log asks for, and compares them with the logged results.
                 until(lambda node=node: node.raft()["raft_digest_last_ok_index"] != "0", 30, "a logged digest is verified")
                 self.assertEqual(node.raft()["raft_digest_mismatches"], "0")
@@ -56,7 +57,28 @@ class ReleasedFiles(unittest.TestCase):
                 for prefix in ("snapshot", "log"):
                     self.assertEqual(client.call("JSON.ARRLEN", f"{prefix}:large:json", ".list"), 600)
                 self.assertEqual(client.call("FCALL", "late", 1, "{b}late"), 2)
+                if version == 1:
+                    self.assertIn("requires a cluster version newer than 1", client.call("RAFT.CHANGES", "SET", "changes"))
+                else:
+                    self.check_change_streams(client, b"{snapshot}")
+                    self.check_change_streams(client, b"{log}")
                 self.assertEqual(client.call("AUTH", "early", "secret"), "OK")
+
+    def check_change_streams(self, client, tag):
+        listed = (dict(zip(words[::2], words[1::2])) for words in client.call("RAFT.CHANGES", "LIST"))
+        rules = {rule[b"stream"]: rule for rule in listed}
+        self.assertNotIn(tag + b"ended", rules)
+        self.assertGreater(rules[tag + b"dropped"][b"dropped"], 0)
+        self.assertEqual(client.call("SET", tag + b":new", 1), "OK")
+        slot = client.call("CLUSTER", "KEYSLOT", tag)
+        for stream, options in (
+            (tag + b"defaults", [b"", b"put,del,expired,evicted", 0, 16 << 20, 0, b"0-16383"]),
+            (tag + b"options", [tag + b":", b"put,expired", 1 << 10, 1 << 20, 1, b"%d-%d" % (slot - 1, slot + 1)]),
+        ):
+            self.assertEqual([rules[stream][name] for name in b"prefix only values maxbytes keep slots".split()], options)
+            ((event_id, fields),) = client.call("XREVRANGE", stream, "+", "-", "COUNT", 1)
+            self.assertEqual(int(event_id.partition(b"-")[2]), rules[stream][b"last"] + 1)
+            self.assertEqual(fields[:4], [b"op", b"put", b"key", tag + b":new"])
 
 
 if __name__ == "__main__":

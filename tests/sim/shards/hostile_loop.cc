@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <map>
 #include <utility>
 #include <vector>
 
@@ -45,6 +46,29 @@ Result<int64_t> result_of(const Reply& reply) {
 std::string check_batch_reply(const Reply& reply) {
   if (!reply.is_error() || has_code(reply, "NOIMPORT")) return "";
   return "a batch of the feed got " + reply.text;
+}
+
+// Leaves out the times of consumers, because SlotFeed reads the feed for stock servers, which lacks
+// them.
+std::vector<data::StreamId> ids_of_entries_and_groups(const data::Stream& stream) {
+  std::vector<data::StreamId> ids{stream.head().last_id, stream.head().max_deleted_id};
+  for (auto at = stream.at(0); at; at.next()) ids.push_back(at.id());
+  for (const auto& [name, group] : stream.groups().all()) {
+    ids.push_back(group.last_id);
+    for (auto at = stream.groups().pending(group.number, {}); at; at.next()) ids.push_back(at.id());
+  }
+  return ids;
+}
+
+auto contents_of_slots(const server::StateMachine& state, const SlotSet& slots, data::TimeMs now) {
+  std::map<std::string_view, std::vector<data::StreamId>> streams;
+  data::DigestSum others(now);
+  test::for_each_entry_in(state, slots, [&](uint32_t database, const data::Entry& entry) {
+    if (data::type_of(entry) != data::Type::kStream) return others.add(entry, database);
+    streams[data::key_of(entry)] = ids_of_entries_and_groups(data::view_of<data::Stream>(&entry));
+  });
+  while (others.work(UINT64_MAX)) continue;
+  return std::pair(std::move(streams), others.sum());
 }
 
 }  // namespace
@@ -183,6 +207,7 @@ Step HostileLoop::read() {
                                         in_ms(sharded_.world.now_us()) + kClockBlur)
                  .value();
     if (move_.overlooks_movers) hide_other_movers(report);
+    if (!habits_.knows_rules) report.change_rules.clear();
     // After a handoff, this must not give the target the slots.
     if (shard == move_.plan.from && sharded_.world.random().chance(0.1)) {
       stray_ = {
@@ -230,12 +255,13 @@ Step HostileLoop::hand_off() {
     SimNode* const target = sharded_.current_leader(move_.plan.to);
     if (target == nullptr) return;
     const data::TimeMs now = source.replica().consensus().log_now_ms();
-    keys_equal_ = test::digest_of_slots(source.replica().state(), move_.plan.slots, now) ==
-                  test::digest_of_slots(target->replica().state(), move_.plan.slots, now);
+    keys_equal_ = contents_of_slots(source.replica().state(), move_.plan.slots, now) ==
+                  contents_of_slots(target->replica().state(), move_.plan.slots, now);
   };
   const auto replied = [this](const Reply& reply) -> std::string {
     SimCluster::Totals& totals = sharded_.totals;
     ++(reply.is_error() ? totals.refused_handoffs : totals.handoffs);
+    totals.outdated_handoffs += reply.text.contains("change stream");
     if (!reply.is_error()) {
       if (!keys_equal_.value_or(true)) return "source and target had different keys at a handoff";
       move_.has_just_handed_off = true;

@@ -17,12 +17,13 @@ namespace raftkv::sim {
 
 class HostileLoop final : public Workload {
  public:
-  // Chances.
+  // The numbers are chances.
   struct Habits {
     double dies = 0;  // at each action
     double sleeps = 0;
     double skips_pause = 0;       // at each handoff
     double overlooks_movers = 0;  // for each move: the others' imports look dead, or are hidden
+    bool knows_rules = true;      // of change streams; the mover of release 1.0 does not
   };
   HostileLoop(ShardedCluster& sharded, Habits habits, std::function<void(std::string)> fail)
       : sharded_(sharded), habits_(habits), fail_(std::move(fail)) {}

@@ -68,4 +68,12 @@ ShardProfile ShardProfile::of_seed(uint64_t seed) {
   return profile;
 }
 
+ShardProfile ShardProfile::with_changes(uint64_t seed) {
+  ShardProfile profile = of_seed(seed);
+  profile.change_streams = true;
+  for (Profile& shard : profile.shards) shard.node.digest_stride = kDigestStrideWithChanges;
+  if (profile.movers.size() > 2) profile.movers.back().knows_rules = false;
+  return profile;
+}
+
 }  // namespace raftkv::sim

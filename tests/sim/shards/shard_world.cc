@@ -52,8 +52,9 @@ ShardWorld::ShardWorld(uint64_t seed, ShardProfile profile)
 }
 
 void ShardWorld::watch(SimCluster& cluster) {
-  cluster.after_turn = [this](SimNode& node) {
+  cluster.after_turn = [this, &cluster](SimNode& node) {
     check_owners(node);
+    if (change_streams_) change_streams_->after_turn(node, cluster.safety());
     for (auto& client : clients_) client->node_turned(node);
   };
   cluster.before_end = [this](SimNode& node) {
@@ -100,6 +101,8 @@ void ShardWorld::add_programs() {
   for (int i = 0; profile_.queue && i < 2; ++i)
     add(workloads_of(sharded<Consumer>(queue_)), thinking(50'000));
   if (profile_.libraries) add(workloads_of(std::make_unique<SharedChanges>()), thinking(400'000));
+  if (profile_.change_streams)
+    change_streams_.emplace(world_.random(), ChangeStreams::Setting::kShards, sharded_.totals, add);
   if (!profile_.users) return;
   users_.creations_may_be_late = true;
   add(workloads_of(sharded<UserAdmin>(users_)), {.wanders = 0.3, .think_us_max = 100'000});
@@ -326,6 +329,7 @@ std::string ShardWorld::run() {
     totals.acknowledged += program->totals().acknowledged;
     totals.unknown += program->totals().unknown;
     totals.refused += program->totals().refused;
+    totals.full_streams += program->totals().full_streams;
     totals.stalled += program->totals().stalled;
   }
   totals.once_retries = once_.retries;

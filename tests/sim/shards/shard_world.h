@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -23,6 +24,7 @@ struct ShardProfile {
   bool queue = false;  // clients wait for elements
   bool users = false;
   bool libraries = false;
+  bool change_streams = false;
   uint64_t duration_us = 5'000'000;
   // Of a message between shards, as in Profile.
   double loss = 0;
@@ -31,6 +33,8 @@ struct ShardProfile {
   double partitions = 0;  // between shards
 
   static ShardProfile of_seed(uint64_t seed);
+  // The same world with change streams.
+  static ShardProfile with_changes(uint64_t seed);
 };
 
 class ShardWorld {
@@ -74,6 +78,7 @@ class ShardWorld {
   QueueHistory queue_{false};
   DeadlineHistory deadlines_{world_, false};
   RegisterHistory registers_{world_};
+  std::optional<ChangeStreams> change_streams_;
   // Sessions must end before their replicas, so these come after sharded_.
   std::vector<std::unique_ptr<SimClient>> clients_;  // the operator, the movers, the programs
   std::vector<SimClient*> programs_;

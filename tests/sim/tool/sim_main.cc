@@ -5,6 +5,7 @@
 //   raftkv-sim --seeds N [--start S] [--jobs J]      many, on all cores
 //              [--enough K]                          stop after K failures
 //   raftkv-sim --shards ...                          several shards, between which slots move
+//   raftkv-sim --changes ...                         with change streams; also with --shards
 //
 // Exit code 0: all went well; 1: a seed failed; 2: the command line can't be read.
 #include <fmt/format.h>
@@ -38,14 +39,18 @@ struct Request {
   uint64_t enough = 0;  // 0: all seeds run, however many fail
   bool verbose = false;
   bool shards = false;
+  bool changes = false;
 };
 
 std::optional<Request> parse(int argc, char** argv) {
   Request request;
+  const std::map<std::string_view, bool*> switches = {{"--verbose", &request.verbose},
+                                                      {"--shards", &request.shards},
+                                                      {"--changes", &request.changes}};
   for (int i = 1; i < argc; ++i) {
     const std::string_view flag = argv[i];
-    if (flag == "--verbose" || flag == "--shards") {
-      (flag == "--shards" ? request.shards : request.verbose) = true;
+    if (switches.contains(flag)) {
+      *switches.at(flag) = true;
       continue;
     }
     if (++i == argc) return std::nullopt;
@@ -76,10 +81,11 @@ constexpr unsigned kPatienceS = 120;
 
 // A failed check ends the process, so each seed runs in one of its own.
 template <typename Simulation, typename ItsProfile>
-[[noreturn]] void run_seed(uint64_t seed, bool verbose, SimCluster::Totals& totals) {
+[[noreturn]] void run_seed(uint64_t seed, const Request& request, SimCluster::Totals& totals) {
   alarm(kPatienceS);
-  Simulation simulation(seed, ItsProfile::of_seed(seed));
-  if (verbose) simulation.set_verbose();
+  Simulation simulation(
+      seed, request.changes ? ItsProfile::with_changes(seed) : ItsProfile::of_seed(seed));
+  if (request.verbose) simulation.set_verbose();
   const std::string failure = simulation.run();
   if (!failure.empty()) fmt::print("seed {}: {}\n", seed, failure);
   totals = simulation.totals();
@@ -107,8 +113,8 @@ class Runners {
     std::fflush(stdout);  // or each child would print the buffered text again
     const pid_t child = fork();
     if (child == 0 && request.shards)
-      run_seed<ShardWorld, ShardProfile>(seed, request.verbose, shared_[place]);
-    if (child == 0) run_seed<SimCluster, Profile>(seed, request.verbose, shared_[place]);
+      run_seed<ShardWorld, ShardProfile>(seed, request, shared_[place]);
+    if (child == 0) run_seed<SimCluster, Profile>(seed, request, shared_[place]);
     if (child < 0) {
       throw std::runtime_error(
           fmt::format("no process for seed {}: {}", seed, std::strerror(errno)));
@@ -162,8 +168,10 @@ int run(const Request& request) {
   std::ranges::sort(failed);
   fmt::print("{} seeds, {} failed\n{}", next - request.start, failed.size(),
              to_text(runners.totals_sum));
-  for (uint64_t seed : failed)
-    fmt::print("  raftkv-sim --seed {} --verbose{}\n", seed, request.shards ? " --shards" : "");
+  for (uint64_t seed : failed) {
+    fmt::print("  raftkv-sim --seed {} --verbose{}{}\n", seed, request.shards ? " --shards" : "",
+               request.changes ? " --changes" : "");
+  }
   return failed.empty() ? 0 : 1;
 }
 
@@ -173,9 +181,10 @@ int run(const Request& request) {
 int main(int argc, char** argv) {
   const auto request = raftkv::sim::parse(argc, argv);
   if (!request) {
-    fmt::print(stderr,
-               "usage: raftkv-sim [--shards] --seed S [--verbose]\n"
-               "       raftkv-sim [--shards] --seeds N [--start S] [--jobs J] [--enough K]\n");
+    fmt::print(
+        stderr,
+        "usage: raftkv-sim [--shards] [--changes] --seed S [--verbose]\n"
+        "       raftkv-sim [--shards] [--changes] --seeds N [--start S] [--jobs J] [--enough K]\n");
     return 2;
   }
   try {

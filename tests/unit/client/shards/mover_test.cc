@@ -103,6 +103,13 @@ TEST_F(SlotMover, BeginsTheImportOnlyAfterTheCleanup) {
   EXPECT_THAT(all("read 2")[2].progress, HasSubstr("waiting for key cleanup"));
 }
 
+TEST_F(SlotMover, CopiesNothingIfTheMoveWouldSplitTheRangeOfARule) {
+  shards[1].change_rules = {{.stream = "changes", .slots = {99, 100}}};
+  EXPECT_THAT(move(), HasSubstr("'changes' covers slots 99-100, which can only move together"));
+  EXPECT_EQ(count("FENCE 1"), 1U);
+  EXPECT_EQ(count("IMPORT 2"), 0U);
+}
+
 // --- catching up, and the pause ------------------------------------------------------------------
 
 TEST_F(SlotMover, HandsNothingOffIfTheClocksDifferAfterTheCopy) {
@@ -176,6 +183,20 @@ TEST_F(SlotMover, BeginsAgainWithANewTokenAndGivesUpAfterTenAttempts) {
   ASSERT_EQ(warnings().size(), 9U);
   EXPECT_EQ(warnings()[0], "shard 1 -> 2  slots 0-99: the link has ended; starting attempt 2");
   EXPECT_TRUE(record(2).importing.empty());
+}
+
+TEST_F(SlotMover, HandsOffWithTheRulesThatTheTargetHasImported) {
+  const std::vector<ChangeRule> before = {{.stream = "changes", .slots = {0, 49}}};
+  const std::vector<ChangeRule> after = {{.stream = "changes", .keep = true, .slots = {0, 49}}};
+  shards[1].change_rules = {before[0], {.stream = "stays", .slots = {100, 199}}};
+  on["copy"] = [&] { return shards[1].change_rules[0] = after[0], Result<>(); };
+  on["HANDOFF 1"] = fails(ErrorCode::kErrorReply, "STALEEPOCH the rules have changed", 1);
+  EXPECT_EQ(move(), "done");
+  for (const char* name : {"IMPORT 2", "HANDOFF 1"}) {
+    ASSERT_EQ(count(name), 2U);
+    EXPECT_EQ(all(name)[0].command.back(), encode_change_rules(before));
+    EXPECT_EQ(all(name)[1].command.back(), encode_change_rules(after));
+  }
 }
 
 TEST_F(SlotMover, TakesNoSecondSnapshotForATargetWithoutRoom) {

@@ -164,9 +164,9 @@ TEST(AuditedCommands, AreAllAdministrativeOnesThatControlSomething) {
       " latency|history latency|graph latency|doctor latency|histogram slowlog|get slowlog|len"
       " pfselftest replicaof slaveof raft.events raft.findings raft.import|state raft.members|list"
       " raft.session|list raft.snapshot|info raft.upgrade|status raft.shard|state"
-      " raft.shard|offer raft.shard|verify"
+      " raft.shard|offer raft.shard|verify raft.changes|list"
       // No client can run these.
-      " raft.shard|cleaned raft.shard|adopted raft.shard|replaced"
+      " raft.shard|cleaned raft.shard|adopted raft.shard|replaced raft.changes|dropped"
       // Routine work, or writes of keys.
       " bgrewriteaof bgsave save client|no-evict replconf pfdebug raft.backup|done raft.evict"
       " raft.import|apply raft.backup|digest raft.backup|verified"

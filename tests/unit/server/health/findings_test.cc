@@ -39,6 +39,29 @@ TEST(Findings, TheSummaryHasTheAgesOfTheNewestAndOldestRestorePoints) {
               HasSubstr("newest restore point is 19 s old, and its oldest is 10 min old."));
 }
 
+TEST(Findings, AConsumerGroupThatFallsBehindIsReported) {
+  ClusterStatus cluster = cluster_of(3);
+  cluster.change_streams = {{.rule = {.stream = "s", .bytes_max = 1000},
+                             .bytes = 1001,
+                             .events = 100,
+                             .slowest_group = "g",
+                             .backlog = 80,
+                             .backlog_bytes = 799}};
+  ChangeStreamStatus& stream = cluster.change_streams[0];
+  EXPECT_THAT(first(cluster).what, StartsWith("All is well"));
+  stream.backlog_bytes = 800;
+  EXPECT_THAT(first(cluster).what, HasSubstr("'g' is 80 events behind on the change stream 's'"));
+  stream.backlog_bytes = 1001;
+  stream.rule.keep = true;
+  EXPECT_THAT(first(cluster).what, HasSubstr("writes to its keys are refused"));
+  stream.backlog_bytes = 0;
+  stream.dropped = 7;
+  stream.dropped_age_s = 3599;
+  EXPECT_THAT(first(cluster).what, HasSubstr("has dropped 7 unacknowledged events"));
+  stream.dropped_age_s = 3600;
+  EXPECT_THAT(first(cluster).what, StartsWith("All is well"));
+}
+
 TEST(Findings, AQuietClusterIsReportedInOneSentence) {
   EXPECT_THAT(findings(cluster_of(3)), SizeIs(1));
   EXPECT_EQ(first(cluster_of(3)).severity, Severity::kGood);

@@ -350,6 +350,14 @@ class Twins : public testing::Test {
     }
   }
 
+  // The stream overflows, until a random call deletes its rule.
+  void watch_all_keys() {
+    test::Client client(leader);
+    for (const char* command :
+         {"DEL raft", "RAFT.CHANGES SET raft VALUES 1kb MAXBYTES 4kb", "XGROUP CREATE raft g 0"})
+      client.call(command);
+  }
+
   std::vector<std::string> never_logged() const {
     std::vector<std::string> names;
     for (const Callable& command : commands) {
@@ -384,6 +392,7 @@ TEST_F(Twins, AFollowerReplaysWhatTheLeaderHasExecutedAndNotUndone) {
     if (round % 100 == 0) {
       ASSERT_NO_FATAL_FAILURE(restart_follower_from_a_snapshot());
       open_session();
+      watch_all_keys();
     }
     send_items();
     test::run_for_ms(leader, writer.below(4) == 0 ? 1000 : 50);

@@ -217,7 +217,8 @@ class Clusters : public testing::Test {
       epoch = digits(test.ask(from, "RAFT.SHARD FENCE " + slots_));
       token = "mover-" + epoch;
       EXPECT_EQ(test.call(target_, {"RAFT.SHARD", "LEARN", from.record().topology.encode()}), kOk);
-      EXPECT_EQ(test.call(target_, {"RAFT.SHARD", "IMPORT", token, slots_, epoch}), kOk);
+      EXPECT_EQ(test.call(target_, with_rules({"RAFT.SHARD", "IMPORT", token, slots_, epoch})),
+                kOk);
       feed.emplace(from.node.replica(), from.node.host(), *SlotSet::parse(slots_));
     }
 
@@ -234,8 +235,9 @@ class Clusters : public testing::Test {
       EXPECT_EQ(apply(feed->take().value(), progress), kOk);
     }
     Words handoff() const {
-      return split(fmt::format("RAFT.SHARD HANDOFF {} {} {} {} {} {}", slots_, epoch, to_.number,
-                               grant_.token, feed->replication_id(), feed->offset()));
+      return with_rules(
+          split(fmt::format("RAFT.SHARD HANDOFF {} {} {} {} {} {}", slots_, epoch, to_.number,
+                            grant_.token, feed->replication_id(), feed->offset())));
     }
     std::string hand_off() { return test_.call(source, handoff()); }
     // Steps 5 and 6.
@@ -249,10 +251,17 @@ class Clusters : public testing::Test {
     }
 
    private:
+    Words with_rules(Words words) const {
+      if (!rules_.empty()) words.push_back(rules_);
+      return words;
+    }
+
     Clusters& test_;
     Shard& from_;
     Shard& to_;
     const std::string slots_;
+    const std::string rules_ =
+        encode_change_rules(from_.state().change_rules().within(*SlotSet::parse(slots_)));
     const ShardGrant grant_ = to_.record().self().grant;
     Client target_{to_.node};
 

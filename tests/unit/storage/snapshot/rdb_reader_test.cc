@@ -6,6 +6,7 @@
 
 #include <random>
 
+#include "base/printable_key.h"
 #include "tests/unit/storage/snapshot/rdb_kit.h"
 
 namespace raftkv::test {
@@ -349,9 +350,8 @@ TEST(RdbReader, AReadThatFailsIsReportedWithItsReason) {
 }
 
 TEST(PrintableKey, EscapesAndShortens) {
-  EXPECT_EQ(storage::printable_key("a'b\n"), "'a\\x27b\\x0a'");
-  EXPECT_EQ(storage::printable_key(std::string(100, 'x')),
-            "'" + std::string(64, 'x') + "'... (100 bytes)");
+  EXPECT_EQ(printable_key("a'b\n"), "'a\\x27b\\x0a'");
+  EXPECT_EQ(printable_key(std::string(100, 'x')), "'" + std::string(64, 'x') + "'... (100 bytes)");
 }
 
 }  // namespace

@@ -1,0 +1,98 @@
+#include "base/shard/change_rule.h"
+
+#include <fmt/format.h>
+
+#include "base/printable_key.h"
+
+namespace raftkv {
+
+Result<> ChangeRule::validate() const {
+  constexpr size_t kNameBytesMax = 1024;
+  if (stream.size() > kNameBytesMax || prefix.size() > kNameBytesMax)
+    return std::unexpected("the stream name and PREFIX must not exceed 1024 bytes each");
+  if (value_bytes_max > uint64_t{64} << 10) return std::unexpected("VALUES must not exceed 64 KiB");
+  // Memory is freed in pages, so a smaller stream would lose all its events at each trim.
+  if (bytes_max < uint64_t{4} << 10 || bytes_max > uint64_t{1} << 40)
+    return std::unexpected("MAXBYTES must be between 4 KiB and 1024 GiB");
+  const SlotRange tagged = slots_of_prefix(prefix);
+  if (tagged != kAllSlots && !slots.contains(tagged.first)) {
+    return std::unexpected(fmt::format(
+        "all keys with this prefix hash to slot {}, which SLOTS must include", tagged.first));
+  }
+  if (slots.contains(key_slot(stream))) return {};
+  return std::unexpected(fmt::format(
+      "the stream {} hashes to slot {}, which is outside the rule's slots ({}); {}",
+      printable_key(stream), key_slot(stream), SlotSet(slots).text(),
+      tagged != kAllSlots ? "add the hash tag of the prefix to the stream name"
+                          : "use 'raftkv-cli changes create --parts' to generate suitable names"));
+}
+
+void ChangeRule::encode(std::string& out) const {
+  put_varint(out, database);
+  put_text(out, stream);
+  put_text(out, prefix);
+  put_byte(out, ops);
+  put_varint(out, value_bytes_max);
+  put_varint(out, bytes_max);
+  put_flags(out, keep, false);
+  put_varint(out, slots.first);
+  put_varint(out, slots.last);
+}
+
+ChangeRule ChangeRule::decode(WireReader& in) {
+  constexpr const char* kWhat = "a change stream rule";
+  const auto below = [&in](uint64_t end) {
+    const uint64_t value = in.varint(kWhat);
+    return static_cast<uint16_t>(value < end ? value : in.fail("number out of range in ", kWhat));
+  };
+  ChangeRule rule{.database = below(UINT16_MAX),
+                  .stream = std::string(in.text(kWhat)),
+                  .prefix = std::string(in.text(kWhat)),
+                  .ops = in.flags(std::size(kChangeOpNames), kWhat),
+                  .value_bytes_max = in.varint(kWhat),
+                  .bytes_max = in.varint(kWhat),
+                  .keep = in.flags(1, kWhat) != 0,
+                  .slots = {below(kSlotCount), below(kSlotCount)}};
+  if (rule.slots.first > rule.slots.last || !rule.validate()) in.fail("invalid options in ", kWhat);
+  return rule;
+}
+
+SlotRange slots_of_prefix(std::string_view prefix) {
+  if (hash_tag_or_key(prefix).size() == prefix.size()) return ChangeRule::kAllSlots;
+  return {key_slot(prefix), key_slot(prefix)};
+}
+
+std::string encode_change_rules(std::span<const ChangeRule> rules) {
+  std::string bytes;
+  for (const ChangeRule& rule : rules) rule.encode(bytes);
+  return bytes;
+}
+
+Result<std::vector<ChangeRule>> decode_change_rules(std::string_view bytes) {
+  std::vector<ChangeRule> rules;
+  WireReader in(bytes);
+  while (!in.rest().empty()) {
+    if (rules.size() == kChangeRulesMax) return std::unexpected("too many change stream rules");
+    rules.push_back(ChangeRule::decode(in));
+  }
+  if (in.failed()) return std::unexpected(in.error());
+  return rules;
+}
+
+Result<std::vector<ChangeRule>> rules_moving_with(std::span<const ChangeRule> rules,
+                                                  const SlotSet& slots) {
+  std::vector<ChangeRule> moving;
+  for (const ChangeRule& rule : rules) {
+    if ((SlotSet(rule.slots) & slots).empty()) continue;
+    if (!rule.lies_within(slots)) {
+      return std::unexpected(fmt::format(
+          "the change stream {} covers slots {}, which can only move together. Move the whole "
+          "range, or replace the stream with smaller parts ('raftkv-cli changes create --parts')",
+          printable_key(rule.stream), SlotSet(rule.slots).text()));
+    }
+    moving.push_back(rule);
+  }
+  return moving;
+}
+
+}  // namespace raftkv

@@ -1,0 +1,97 @@
+#include "client/changes/stream_parts.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <string>
+
+#include "base/printable_key.h"
+
+namespace raftkv::client {
+namespace {
+
+void sort_by_first_slot(std::vector<ChangeRule>& rules) {
+  std::ranges::sort(rules, {}, [](const ChangeRule& rule) { return rule.slots.first; });
+}
+
+std::string part_stream_name(const ChangeRule& whole, uint64_t tag) {
+  return fmt::format("{}:{{{}}}", whole.stream, tag);
+}
+
+// Takes the lowest tag that hashes into `slots`, and that no other rule uses.
+ChangeRule make_part(const RuleMap& map, const ChangeRule& whole, SlotRange slots) {
+  ChangeRule part = whole;
+  part.slots = slots;
+  const auto has_same_stream = [&part](const ChangeRule& rule) {
+    return rule.database == part.database && rule.stream == part.stream;
+  };
+  for (uint64_t tag = 0;; ++tag) {
+    part.stream = part_stream_name(whole, tag);
+    if (slots.contains(key_slot(part.stream)) && std::ranges::none_of(map.rules, has_same_stream))
+      return part;
+  }
+}
+
+}  // namespace
+
+Result<RuleMap> read_rule_map(ClusterAdmin& cluster) {
+  RuleMap map;
+  SlotSet owned;
+  size_t claims = 0;
+  for (const auto& [number, listed] : cluster.shards()) {
+    const ShardAdmin* const shard = RAFTKV_TRY(cluster.serving(number));
+    const SlotSet& slots = map.shards.emplace_back(shard->record().owned());
+    owned = owned | slots;
+    claims += slots.size();
+    std::ranges::copy(shard->report().change_rules, std::back_inserter(map.rules));
+  }
+  if (owned != SlotSet::all() || claims != kSlotCount)
+    return std::unexpected("slots are being handed off between shards; run the command again");
+  sort_by_first_slot(map.rules);
+  return map;
+}
+
+std::vector<ChangeRule> find_parts(const RuleMap& map, const ChangeRule& whole) {
+  std::vector<ChangeRule> parts;
+  for (const ChangeRule& rule : map.rules) {
+    // A rule for the prefix "{7}:" may be named NAME:{7} without being a part.
+    if (rule.database != whole.database || slots_of_prefix(rule.prefix) != ChangeRule::kAllSlots)
+      continue;
+    const auto tag = info_number(hash_tag_or_key(rule.stream));
+    if (tag && rule.stream == part_stream_name(whole, *tag)) parts.push_back(rule);
+  }
+  return parts;
+}
+
+Result<std::vector<ChangeRule>> plan_parts(const RuleMap& map, const ChangeRule& whole,
+                                           size_t count) {
+  if (whole.stream.contains('{') || slots_of_prefix(whole.prefix) != ChangeRule::kAllSlots) {
+    return std::unexpected(
+        "cannot use --parts if the name contains '{' or the prefix contains a hash tag. Keys with "
+        "the same hash tag need only one stream, whose name has that tag");
+  }
+  const std::vector<ChangeRule> existing = find_parts(map, whole);
+  std::vector<ChangeRule> parts = existing;
+  const auto boundary = [count](size_t i) { return static_cast<uint16_t>(kSlotCount * i / count); };
+  for (size_t i = 0; i < count; ++i) {
+    const SlotRange share{boundary(i), static_cast<uint16_t>(boundary(i + 1) - 1)};
+    SlotSet uncovered(share);
+    for (const ChangeRule& part : existing) {
+      if (!share.contains(part.slots.first)) continue;
+      uncovered = uncovered - SlotSet(part.slots);
+      if (share.contains(part.slots.last)) continue;
+      return std::unexpected(fmt::format(
+          "--parts {} would split the existing part {} (slots {}). Specify the original number of "
+          "parts, or create the new parts under another name",
+          count, printable_key(part.stream), SlotSet(part.slots).text()));
+    }
+    for (const SlotSet& owned : map.shards) {
+      for (const SlotRange slots : (uncovered & owned).ranges())
+        parts.push_back(make_part(map, whole, slots));
+    }
+  }
+  sort_by_first_slot(parts);
+  return parts;
+}
+
+}  // namespace raftkv::client

@@ -1,0 +1,30 @@
+// The parts of a change stream: one rule for each range of slots, with streams named NAME:{number}.
+// Nothing but these rules is stored, so a new run continues where an interrupted one has stopped.
+#pragma once
+
+#include <cstddef>
+#include <vector>
+
+#include "base/error.h"
+#include "base/shard/change_rule.h"
+#include "client/shards/shard_admin.h"
+
+namespace raftkv::client {
+
+struct RuleMap {
+  std::vector<SlotSet> shards;    // the slots of each
+  std::vector<ChangeRule> rules;  // of all shards, ordered by their first slot
+};
+
+// Fails unless the shards account for each slot exactly once, because a rule could be overlooked.
+Result<RuleMap> read_rule_map(ClusterAdmin& cluster);
+
+// The existing parts of the stream that has the name and the database of `whole`.
+std::vector<ChangeRule> find_parts(const RuleMap& map, const ChangeRule& whole);
+
+// The existing parts, and new ones for all other slots, in slot order. New parts end where one of
+// `count` equal ranges ends, and at the boundaries between shards.
+Result<std::vector<ChangeRule>> plan_parts(const RuleMap& map, const ChangeRule& whole,
+                                           size_t count);
+
+}  // namespace raftkv::client

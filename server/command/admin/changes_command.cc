@@ -1,0 +1,210 @@
+#include "server/command/admin/changes_command.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <ranges>
+#include <vector>
+
+#include "base/printable_key.h"
+#include "server/command/args/arg_reader.h"
+#include "server/command/core/doc_args.h"
+
+namespace raftkv::server {
+namespace {
+
+uint8_t read_change_ops(ArgReader& in) {
+  const std::string_view list = in.word();
+  bool valid = !list.empty();
+  uint8_t ops = 0;
+  for (const auto part : std::views::split(list, ',')) {
+    const auto* found = std::ranges::find(kChangeOpNames, lower_word({part.begin(), part.end()}));
+    valid &= found != std::end(kChangeOpNames);
+    ops |= 1U << (found - kChangeOpNames);
+  }
+  if (!valid) {
+    in.fail("ERR ONLY must be a comma-separated list of put, del, expired and evicted, not " +
+            printable_key(list));
+  }
+  return ops;
+}
+
+uint64_t read_rule_size(ArgReader& in, std::string_view option) {
+  const std::string_view text = in.word();
+  return in.require(parse_bytes(text), fmt::format("ERR {} must be a size such as 4096 or 64kb, "
+                                                   "not {}",
+                                                   option, printable_key(text)));
+}
+
+SlotRange read_rule_slots(ArgReader& in) {
+  const std::string_view text = in.word();
+  const std::vector<SlotRange> ranges = SlotSet::parse(text).value_or(SlotSet()).ranges();
+  if (ranges.size() == 1) return ranges.front();
+  in.fail("ERR SLOTS must be a single range within 0-16383, not " + printable_key(text));
+  return {};
+}
+
+std::string validate_change_rule(Args args) {
+  const auto rule = parse_change_rule(args, 0);
+  return rule ? "" : rule.error().text;
+}
+
+constexpr ArgDoc optional_rule_argument(const char* name, const char* type, const char* token) {
+  return {.name = name, .type = type, .token = token, .flags = ArgDoc::kOptional};
+}
+constexpr ArgDoc kChangeRuleArguments[] = {
+    {.name = "key", .type = "key"},
+    optional_rule_argument("prefix", "string", "PREFIX"),
+    optional_rule_argument("operations", "string", "ONLY"),
+    optional_rule_argument("value-bytes", "integer", "VALUES"),
+    optional_rule_argument("stream-bytes", "integer", "MAXBYTES"),
+    optional_rule_argument("keep", "pure-token", "KEEP"),
+    optional_rule_argument("range", "string", "SLOTS")};
+constexpr ArgDoc kDroppedEventsArguments[] = {{.name = "key", .type = "key"},
+                                              {.name = "count", .type = "integer"}};
+
+constexpr CommandFlags kChangesFlags = kAdmin | kNoScript | kNoMulti | kStateMachine;
+constexpr KeySpec kChangeStreamKey = key_at(kChangeStreamAt, kKeyRw | kKeyInsert);
+
+constexpr CommandSpec kChangesSubcommands[] = {
+    {.name = "set",
+     .arity = -3,
+     .flags = kChangesFlags | kHiddenWrite,
+     .keys = kChangeStreamKey,
+     .operation = StateOperation::kSetChangeRule,
+     .group = "raft",
+     .summary = "Creates a change stream, or replaces its rule.",
+     .since = "7.0.0",
+     .cluster_version = kChangeStreamsVersion,
+     .complexity = "O(N), where N is the number of rules",
+     .arguments = kChangeRuleArguments,
+     .remark = "Requires permission to read all keys. Does nothing if the rule is unchanged.",
+     .validate = validate_change_rule,
+     .reads_any_key = [](Args) { return ""; },
+     .audited = true},
+    {.name = "del",
+     .arity = 3,
+     .flags = kChangesFlags | kHiddenWrite,
+     .keys = kChangeStreamKey,
+     .operation = StateOperation::kDeleteChangeRule,
+     .group = "raft",
+     .summary = "Deletes the rule of a change stream, which becomes an ordinary stream.",
+     .since = "7.0.0",
+     .cluster_version = kChangeStreamsVersion,
+     .complexity = "O(N), where N is the number of rules",
+     .arguments = kKeyArgument,
+     .remark = "Returns 1 on success, or 0 if the key has no rule.",
+     .audited = true},
+    {.name = "list",
+     .arity = 2,
+     .flags = kChangesFlags | kReadonly,
+     .keys = {},
+     .operation = StateOperation::kListChangeRules,
+     .group = "raft",
+     .summary = "Returns the rule, size and backlog of each change stream in this shard.",
+     .since = "7.0.0",
+     .cluster_version = kChangeStreamsVersion,
+     .complexity = "O(N), where N is the number of rules and their consumer groups",
+     .tips = "request_policy:all_shards nondeterministic_output"},
+    {.name = "dropped",
+     .arity = 4,
+     .flags = kChangesFlags | kHiddenWrite,
+     .keys = kChangeStreamKey,
+     .operation = StateOperation::kCountDroppedEvents,
+     .group = "raft",
+     .summary = "Records that a change stream has dropped unacknowledged events.",
+     .since = "7.0.0",
+     .cluster_version = kChangeStreamsVersion,
+     .complexity = "O(N), where N is the number of rules",
+     .arguments = kDroppedEventsArguments,
+     .remark = "Written to the log by the leader. Clients cannot send this command.",
+     .validate = [](Args) -> std::string {
+       return "ERR this command is internal to the Raft log and cannot be sent by clients";
+     },
+     .internal = true},
+    {.name = "help",
+     .arity = 2,
+     .flags = kLoading | kStale,
+     .keys = {},
+     .local = reply_help,
+     .group = "raft",
+     .summary = "Prints this help.",
+     .since = "7.0.0",
+     .complexity = "O(1)"},
+};
+
+}  // namespace
+
+Result<ChangeRule> parse_change_rule(Args args, uint32_t database) {
+  ArgReader in(args, kChangeStreamAt);
+  ChangeRule rule{.database = database, .stream = std::string(in.word())};
+  std::optional<SlotRange> slots;
+  bool has_prefix = false;
+  while (in.more()) {
+    if (in.option("PREFIX", 1)) {
+      rule.prefix = in.word();
+      // CLIENT TRACKING takes several prefixes, so users may expect that here.
+      if (std::exchange(has_prefix, true))
+        in.fail("ERR a rule has only one PREFIX; create a separate change stream for each prefix");
+    } else if (in.option("ONLY", 1)) {
+      rule.ops = read_change_ops(in);
+    } else if (in.option("VALUES", 1)) {
+      rule.value_bytes_max = read_rule_size(in, "VALUES");
+    } else if (in.option("MAXBYTES", 1)) {
+      rule.bytes_max = read_rule_size(in, "MAXBYTES");
+    } else if (in.option("SLOTS", 1)) {
+      slots = read_rule_slots(in);
+    } else if (!in.flag("KEEP", rule.keep)) {
+      in.fail(
+          fmt::format("ERR syntax error at {}; the options are PREFIX prefix, ONLY op,..., "
+                      "VALUES bytes, MAXBYTES bytes, KEEP and SLOTS first-last",
+                      printable_key(in.peek())));
+    }
+  }
+  rule.slots = slots.value_or(slots_of_prefix(rule.prefix));
+  if (const auto valid = rule.validate(); !valid) in.fail("ERR " + valid.error().text);
+  return in.result(std::move(rule));
+}
+
+void reply_change_streams(std::span<const ChangeStreamStatus> streams, resp::ReplyWriter& reply) {
+  reply.array(streams.size());
+  for (const ChangeStreamStatus& status : streams) {
+    const ChangeRule& rule = status.rule;
+    std::vector<std::string_view> ops;
+    for (size_t op = 0; op < std::size(kChangeOpNames); ++op) {
+      if (rule.reports(static_cast<ChangeOp>(op))) ops.push_back(kChangeOpNames[op]);
+    }
+    reply.map(15);
+    text_field(reply, "stream", rule.stream);
+    number_field(reply, "db", rule.database);
+    text_field(reply, "prefix", rule.prefix);
+    text_field(reply, "only", fmt::to_string(fmt::join(ops, ",")));
+    number_field(reply, "values", rule.value_bytes_max);
+    number_field(reply, "maxbytes", rule.bytes_max);
+    number_field(reply, "keep", rule.keep ? 1 : 0);
+    text_field(reply, "slots", SlotSet(rule.slots).text());
+    number_field(reply, "bytes", status.bytes);
+    number_field(reply, "events", status.events);
+    number_field(reply, "last", status.last_number);
+    number_field(reply, "groups", status.groups);
+    text_field(reply, "slowest_group", status.slowest_group);
+    number_field(reply, "backlog", status.backlog);
+    number_field(reply, "dropped", status.dropped);
+  }
+}
+
+std::span<const CommandSpec> changes_commands() {
+  static constexpr CommandSpec kCommands[] = {{.name = "raft.changes",
+                                               .arity = -2,
+                                               .flags = 0,
+                                               .keys = {},
+                                               .group = "raft",
+                                               .summary = "A container for change stream commands.",
+                                               .since = "7.0.0",
+                                               .complexity = "Depends on the subcommand.",
+                                               .subcommands = kChangesSubcommands}};
+  return kCommands;
+}
+
+}  // namespace raftkv::server

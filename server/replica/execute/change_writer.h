@@ -1,0 +1,51 @@
+// Appends the events of an item to one change stream, and keeps the stream within its limit. The
+// log gets ordinary XADD and XTRIM commands, so a replay needs no rules. Loop thread only.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <initializer_list>
+#include <span>
+#include <string>
+#include <string_view>
+
+#include "server/replica/execute/change_collector.h"
+#include "server/replica/execute/item.h"
+
+namespace raftkv::server {
+
+// Events have at most this many bytes of a key's name.
+inline constexpr size_t kEventKeyBytesMax = 4096;
+
+// Empty if a change stream may have the consumer groups of `stream`; else the error.
+std::string validate_change_groups(const data::Stream& stream);
+
+class ChangeWriter {
+ public:
+  ChangeWriter(Item& item, StateMachine& state, const ChangeRule& rule);
+
+  // Stops the item if it would exceed a limit of the stream. `of_client`: the changes are neither
+  // active expiry nor eviction, which no limit may stop.
+  void write(const StreamChanges& changes, bool of_client);
+  // Appends `start` or `end`.
+  void write_marker(std::string_view op);
+
+ private:
+  data::Stream stream() const { return stream_of(rule_, state_.databases()); }
+  bool is_full() const { return stream().entries_memory() > rule_.bytes_max; }
+  void check_groups(const StreamChanges& changes);
+  void announce_deletions(bool to_new_groups);
+  void trim();
+  void append_gap(std::string_view group, uint64_t through);
+  void append_change(const KeyChange& change, size_t left, bool omits_value);
+  void append(Args fields);
+  void append(std::initializer_list<std::string_view> fields) { append(Args(fields)); }
+  void run(std::initializer_list<std::string_view> words);
+
+  Item& item_;
+  StateMachine& state_;
+  const ChangeRule& rule_;
+  data::StreamId last_id_;
+};
+
+}  // namespace raftkv::server
