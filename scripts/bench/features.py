@@ -1,7 +1,8 @@
-"""What the proxy, TLS, ACL rules and continuous backups cost, and how long a restore takes."""
+"""What the proxy, TLS, ACL rules, change streams and continuous backups cost, and how long a restore takes."""
 
 import collections
 import contextlib
+import functools
 import operator
 import os
 import tempfile
@@ -81,6 +82,22 @@ def backup(flags, loads="", rounds=3, seconds=2.0, nodes=3, keys=KEYS, archive_i
     with RaftKV(nodes, flags) as cluster:
         archived = Target(cluster, keys, around=archiving)
         print_costs(chosen(WRITES, loads), Target(cluster, keys), {"the archiver": archived}, rounds, seconds)
+
+
+def changes(flags, loads="", rounds=3, seconds=2.0, nodes=3, keys=KEYS):
+    """What a change stream costs its writers. Nobody reads the events."""
+
+    @contextlib.contextmanager
+    def watching(*options):
+        fill(cluster, [("RAFT.CHANGES", "SET", "changes", *options)])
+        yield
+        fill(cluster, [("RAFT.CHANGES", "DEL", "changes")])
+
+    rules = {"a rule for other keys": ("PREFIX", "other:"), "events": (), "events with values": ("VALUES", "4kb")}
+    print(f"{machine()}; {rounds} rounds.")
+    with RaftKV(nodes, flags) as cluster:
+        variants = {name: Target(cluster, keys, around=functools.partial(watching, *options)) for name, options in rules.items()}
+        print_costs(chosen(WRITES, loads), Target(cluster, keys), variants, rounds, seconds)
 
 
 def restore(flags, rounds=3, keys=2_000_000, value_bytes=1000, peer=None):

@@ -20,6 +20,7 @@ COMMANDS = {
     "proxy": features.proxy,
     "security": features.security,
     "backup": features.backup,
+    "changes": features.changes,
     "restore": features.restore,
     "snapshot": snapshot.run,
     "round_trips": round_trips.run,
