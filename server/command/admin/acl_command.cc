@@ -12,6 +12,7 @@
 #include "server/command/args/arg_reader.h"
 #include "server/command/config/one_node.h"
 #include "server/command/connection/access.h"
+#include "server/command/core/doc_args.h"
 #include "server/command/core/local_text.h"
 #include "server/command/core/secrets.h"
 #include "server/command/core/subcommand_text.h"
@@ -337,15 +338,7 @@ constexpr CommandSpec kSubcommands[] = {
      .since = "6.0.0",
      .complexity = "O(N), where N is the number of entries shown",
      .arguments = kLogArguments},
-    {.name = "help",
-     .arity = 2,
-     .flags = kLoading | kStale,
-     .keys = {},
-     .local = reply_help,
-     .group = "server",
-     .summary = "Prints this help.",
-     .since = "6.0.0",
-     .complexity = "O(1)"},
+    help_subcommand("server", "6.0.0"),
 };
 
 }  // namespace

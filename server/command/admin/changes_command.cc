@@ -113,25 +113,15 @@ constexpr CommandSpec kChangesSubcommands[] = {
      .keys = kChangeStreamKey,
      .operation = StateOperation::kCountDroppedEvents,
      .group = "raft",
-     .summary = "Records that a change stream has dropped unacknowledged events.",
+     .summary = "Used internally to count the unacknowledged events that a stream has dropped.",
      .since = "7.0.0",
      .cluster_version = kChangeStreamsVersion,
      .complexity = "O(N), where N is the number of rules",
      .arguments = kDroppedEventsArguments,
      .remark = "Written to the log by the leader. Clients cannot send this command.",
-     .validate = [](Args) -> std::string {
-       return "ERR this command is internal to the Raft log and cannot be sent by clients";
-     },
+     .validate = refuse_leader_record,
      .internal = true},
-    {.name = "help",
-     .arity = 2,
-     .flags = kLoading | kStale,
-     .keys = {},
-     .local = reply_help,
-     .group = "raft",
-     .summary = "Prints this help.",
-     .since = "7.0.0",
-     .complexity = "O(1)"},
+    help_subcommand("raft", "7.0.0"),
 };
 
 }  // namespace

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "server/command/core/doc_args.h"
 #include "server/command/core/host.h"
 #include "server/command/core/local_text.h"
 
@@ -105,15 +106,7 @@ constexpr CommandSpec kImportSubcommands[] = {
      .since = "7.0.0",
      .complexity = "O(1)",
      .tips = "nondeterministic_output"},
-    {.name = "help",
-     .arity = 2,
-     .flags = kLoading | kStale,
-     .keys = {},
-     .local = reply_help,
-     .group = "raft",
-     .summary = "Prints this help.",
-     .since = "7.0.0",
-     .complexity = "O(1)"},
+    help_subcommand("raft", "7.0.0"),
 };
 
 }  // namespace

@@ -6,6 +6,7 @@
 
 #include "server/command/args/args.h"
 #include "server/command/connection/access.h"
+#include "server/command/core/doc_args.h"
 #include "server/command/core/host.h"
 #include "server/command/core/local_text.h"
 
@@ -189,15 +190,7 @@ constexpr CommandSpec kBackupSubcommands[] = {
      .remark = "Returns 1 on success, or 0 if the location is unknown.",
      .validate = validate_backup_record<0>,
      .audited = true},
-    {.name = "help",
-     .arity = 2,
-     .flags = kStale | kLoading,
-     .keys = {},
-     .local = reply_help,
-     .group = "raft",
-     .summary = "Prints this help.",
-     .since = "7.0.0",
-     .complexity = "O(1)"},
+    help_subcommand("raft", "7.0.0"),
 };
 
 }  // namespace

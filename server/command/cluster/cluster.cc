@@ -9,6 +9,7 @@
 #include "server/command/args/args.h"
 #include "server/command/cluster/cluster_keys.h"
 #include "server/command/cluster/cluster_view.h"
+#include "server/command/core/doc_args.h"
 #include "server/command/core/host.h"
 #include "server/command/core/local_text.h"
 #include "server/stats/shard_status.h"
@@ -535,15 +536,7 @@ std::span<const CommandSpec> cluster_subcommands() {
       always_failing_spec("setslot", -4, cluster_slot_change, "3.0.0", kSetslotArguments),
       always_failing_spec("bumpepoch", 2, cluster_epoch_change, "3.0.0"),
       always_failing_spec("set-config-epoch", 3, cluster_epoch_change, "3.0.0", kEpochArguments),
-      {.name = "help",
-       .arity = 2,
-       .flags = kAlwaysAvailableFlags,
-       .keys = {},
-       .local = reply_help,
-       .group = "cluster",
-       .summary = "Prints this help.",
-       .since = "5.0.0",
-       .complexity = "O(1)"},
+      help_subcommand("cluster", "5.0.0"),
   };
   return kSubcommands;
 }

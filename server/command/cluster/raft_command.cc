@@ -6,6 +6,7 @@
 #include "server/command/cluster/member_context.h"
 #include "server/command/config/eviction.h"
 #include "server/command/config/shared_setting.h"
+#include "server/command/core/doc_args.h"
 #include "server/command/core/host.h"
 #include "server/command/core/local_text.h"
 #include "server/stats/event_log.h"
@@ -221,15 +222,7 @@ std::span<const CommandSpec> members_subcommands() {
                  "`FORCE` skips this check. "
                  "If the node is the leader, it transfers leadership first.",
        .audited = true},
-      {.name = "help",
-       .arity = 2,
-       .flags = kStale | kLoading,
-       .keys = {},
-       .local = reply_help,
-       .group = "raft",
-       .summary = "Prints this help.",
-       .since = "7.0.0",
-       .complexity = "O(1)"},
+      help_subcommand("raft", "7.0.0"),
   };
   return kSubcommands;
 }
@@ -261,15 +254,7 @@ std::span<const CommandSpec> upgrade_subcommands() {
                  "All members must be running, including learners. "
                  "Returns `OK` once the change is committed, or if there is nothing to do.",
        .audited = true},
-      {.name = "help",
-       .arity = 2,
-       .flags = kStale | kLoading,
-       .keys = {},
-       .local = reply_help,
-       .group = "raft",
-       .summary = "Prints this help.",
-       .since = "7.0.0",
-       .complexity = "O(1)"},
+      help_subcommand("raft", "7.0.0"),
   };
   return kSubcommands;
 }

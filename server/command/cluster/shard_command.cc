@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/parse_number.h"
+#include "server/command/core/doc_args.h"
 #include "server/command/core/host.h"
 #include "server/command/core/local_text.h"
 
@@ -129,11 +130,6 @@ std::string validate_handoff_pause(Args args) {
   ShardArgs in(args);
   in.number("the pause duration in milliseconds", 1, kHandoffPauseMsMax);
   return in.error();
-}
-
-std::string refuse_leader_record(Args) {
-  return "ERR this command is internal to the Raft log and cannot be sent by clients; "
-         "use 'raftkv-cli shards' to manage shards";
 }
 
 constexpr ArgDoc kTopologyArg = {.name = "topology", .type = "string"};
@@ -277,15 +273,7 @@ std::span<const CommandSpec> shard_subcommands() {
       shard_write<kRecordReplacement>(
           "replaced", {}, "Records that another Raft group has taken over this shard's number.",
           "Written to the log by the leader. Clients cannot send this command."),
-      {.name = "help",
-       .arity = 2,
-       .flags = kLoading | kStale,
-       .keys = {},
-       .local = reply_help,
-       .group = "raft",
-       .summary = "Prints this help.",
-       .since = "7.0.0",
-       .complexity = "O(1)"},
+      help_subcommand("raft", "7.0.0"),
   };
   return kSubcommands;
 }

@@ -5,6 +5,7 @@
 
 #include "server/command/cluster/backup_command.h"
 #include "server/command/connection/access.h"
+#include "server/command/core/doc_args.h"
 #include "server/command/core/host.h"
 #include "server/command/core/local_text.h"
 
@@ -82,15 +83,7 @@ std::span<const CommandSpec> snapshot_subcommands() {
                  "Later reads fail with `NOSNAPSHOT`. Requires permission to read all keys.",
        .tips = "nondeterministic_output",
        .reads_any_key = [](Args) { return ""; }},
-      {.name = "help",
-       .arity = 2,
-       .flags = kStale | kLoading,
-       .keys = {},
-       .local = reply_help,
-       .group = "raft",
-       .summary = "Prints this help.",
-       .since = "7.0.0",
-       .complexity = "O(1)"},
+      help_subcommand("raft", "7.0.0"),
   };
   return kSubcommands;
 }

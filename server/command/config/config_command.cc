@@ -9,6 +9,7 @@
 #include "server/command/args/glob.h"
 #include "server/command/config/one_node.h"
 #include "server/command/config/shared_setting.h"
+#include "server/command/core/doc_args.h"
 #include "server/command/core/local_text.h"
 #include "server/command/core/secrets.h"
 
@@ -265,15 +266,7 @@ std::span<const CommandSpec> config_subcommands() {
                  "Comments and the order of existing lines are preserved. Not allowed on the "
                  "standalone port (`--standalone_listen`), because each node has its own file.",
        .audited = true},
-      {.name = "help",
-       .arity = 2,
-       .flags = kLoading | kStale,
-       .keys = {},
-       .local = reply_help,
-       .group = "server",
-       .summary = "Prints this help.",
-       .since = "5.0.0",
-       .complexity = "O(1)"},
+      help_subcommand("server", "5.0.0"),
   };
   return kSubcommands;
 }

@@ -6,6 +6,7 @@
 
 #include "server/command/connection/client_pause.h"
 #include "server/command/connection/tracking.h"
+#include "server/command/core/doc_args.h"
 #include "server/command/core/local_text.h"
 #include "server/command/pubsub/subscriptions.h"
 
@@ -426,15 +427,7 @@ CommandSpec client_command() {
        .summary = "Returns the client's tracking settings.",
        .since = "6.2.0",
        .complexity = "O(1)"},
-      {.name = "help",
-       .arity = 2,
-       .flags = kLoading | kStale | kKeepsClientCaching,
-       .keys = {},
-       .local = reply_help,
-       .group = "connection",
-       .summary = "Prints this help.",
-       .since = "5.0.0",
-       .complexity = "O(1)"},
+      help_subcommand("connection", "5.0.0", kKeepsClientCaching),
   };
   return {.name = "client",
           .arity = -2,

@@ -116,6 +116,10 @@ std::string unknown_arguments(Args args) {
                      args[1], upper_word(args[0]));
 }
 
+std::string refuse_leader_record(Args) {
+  return "ERR this command is internal to the Raft log and cannot be sent by clients";
+}
+
 void reply_too_many_arguments(LocalContext& context) {
   context.reply.error(unknown_arguments(context.args));
 }

@@ -52,6 +52,9 @@ HostPort split_address(std::string_view address);
 void number_field(resp::ReplyWriter& reply, std::string_view name, uint64_t value);
 void text_field(resp::ReplyWriter& reply, std::string_view name, std::string_view value);
 
+// The validator of commands that only the leader writes to the log.
+std::string refuse_leader_record(std::span<const std::string_view> args);
+
 // Replies with Redis's error for a subcommand that got more arguments than it takes.
 void reply_too_many_arguments(LocalContext& context);
 

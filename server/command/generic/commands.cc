@@ -138,15 +138,7 @@ constexpr CommandSpec kObjectCommands[] = {
      .arguments = kKeyArgument,
      .remark = "Always returns 1, because values are never shared.",
      .tips = "nondeterministic_output"},
-    {.name = "help",
-     .arity = 2,
-     .flags = kLoading | kStale | kKeyspaceCategory,
-     .keys = {},
-     .local = reply_help,
-     .group = "generic",
-     .summary = "Lists the subcommands.",
-     .since = "6.2.0",
-     .complexity = "O(1)"},
+    help_subcommand("generic", "6.2.0", kKeyspaceCategory),
 };
 
 }  // namespace

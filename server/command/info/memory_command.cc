@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "server/command/args/args.h"
+#include "server/command/core/doc_args.h"
 #include "server/command/core/host.h"
 #include "server/command/info/dataset_stats.h"
 #include "server/command/info/info.h"
@@ -204,15 +205,7 @@ std::span<const CommandSpec> memory_subcommands() {
        .remark = "Returns immediately. Memory is released in the background, "
                  "without blocking clients.",
        .tips = "request_policy:all_shards response_policy:all_succeeded"},
-      {.name = "help",
-       .arity = 2,
-       .flags = kLoading | kStale,
-       .keys = {},
-       .local = reply_help,
-       .group = "server",
-       .summary = "Prints this help.",
-       .since = "4.0.0",
-       .complexity = "O(1)"},
+      help_subcommand("server", "4.0.0"),
   };
   return kSubcommands;
 }

@@ -1,5 +1,6 @@
 #include "server/command/inspection/introspection_command.h"
 
+#include "server/command/core/doc_args.h"
 #include "server/command/core/local_text.h"
 #include "server/command/core/modules.h"
 
@@ -68,15 +69,7 @@ std::span<const CommandSpec> module_subcommands() {
       unsupported_module_spec("load", -3, "4.0.0", kLoadArguments),
       unsupported_module_spec("loadex", -3, "7.0.0", kLoadexArguments),
       unsupported_module_spec("unload", 3, "4.0.0", kUnloadArguments),
-      {.name = "help",
-       .arity = 2,
-       .flags = kLoading | kStale,
-       .keys = {},
-       .local = reply_help,
-       .group = "server",
-       .summary = "Prints this help.",
-       .since = "5.0.0",
-       .complexity = "O(1)"},
+      help_subcommand("server", "5.0.0"),
   };
   return kSubcommands;
 }

@@ -4,6 +4,7 @@
 
 #include <vector>
 
+#include "server/command/core/doc_args.h"
 #include "server/command/core/host.h"
 #include "server/command/core/local_text.h"
 #include "server/command/inspection/introspection_command.h"
@@ -199,15 +200,7 @@ std::span<const CommandSpec> latency_subcommands() {
        .arguments = kLatencyResetArguments,
        .tips = "request_policy:all_nodes response_policy:agg_sum",
        .audited = true},
-      {.name = "help",
-       .arity = 2,
-       .flags = kLoading | kStale,
-       .keys = {},
-       .local = reply_help,
-       .group = "server",
-       .summary = "Prints this help.",
-       .since = "2.8.13",
-       .complexity = "O(1)"},
+      help_subcommand("server", "2.8.13"),
   };
   return kSubcommands;
 }

@@ -6,6 +6,7 @@
 #include <ranges>
 
 #include "server/command/args/arg_reader.h"
+#include "server/command/core/doc_args.h"
 #include "server/command/core/host.h"
 #include "server/command/core/local_text.h"
 #include "server/command/core/secrets.h"
@@ -115,15 +116,7 @@ std::span<const CommandSpec> slowlog_subcommands() {
        .complexity = "O(N), where N is the number of entries in the slow log",
        .tips = "request_policy:all_nodes response_policy:all_succeeded",
        .audited = true},
-      {.name = "help",
-       .arity = 2,
-       .flags = kLoading | kStale,
-       .keys = {},
-       .local = reply_help,
-       .group = "server",
-       .summary = "Prints this help.",
-       .since = "6.2.0",
-       .complexity = "O(1)"},
+      help_subcommand("server", "6.2.0"),
   };
   return kSubcommands;
 }

@@ -1,6 +1,7 @@
 // The declarations of the JSON commands. `since` is the version of RedisJSON. A complexity does not
 // include the search for the matches.
 
+#include "server/command/core/doc_args.h"
 #include "server/command/core/families.h"
 #include "server/command/core/local_text.h"
 #include "server/command/json/handlers.h"
@@ -76,15 +77,7 @@ constexpr CommandSpec kDebugCommands[] = {
      .complexity = "O(N), where N is the number of matches",
      .arguments = kKeyOptionalPath,
      .remark = "Reports the length of the JSON text, because values are stored as text."},
-    {.name = "help",
-     .arity = 2,
-     .flags = kLoading | kStale,
-     .keys = {},
-     .local = reply_help,
-     .group = "json",
-     .summary = "Lists the subcommands.",
-     .since = "1.0.0",
-     .complexity = "O(1)"},
+    help_subcommand("json", "1.0.0"),
 };
 
 }  // namespace

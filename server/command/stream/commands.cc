@@ -232,15 +232,7 @@ constexpr CommandSpec kXinfoCommands[] = {
      .remark = "RaftKV does not use a radix tree, so `radix-tree-keys` "
                "and `radix-tree-nodes` are estimates that assume a tree with full nodes. "
                "With `FULL`, long consumer names are subject to the same limit as in `XPENDING`."},
-    {.name = "help",
-     .arity = 2,
-     .flags = kLoading | kStale,
-     .keys = {},
-     .local = reply_help,
-     .group = "stream",
-     .summary = "Prints this help.",
-     .since = "5.0.0",
-     .complexity = "O(1)"},
+    help_subcommand("stream", "5.0.0"),
 };
 
 constexpr CommandSpec kXgroupCommands[] = {
@@ -299,15 +291,7 @@ constexpr CommandSpec kXgroupCommands[] = {
      .since = "5.0.0",
      .complexity = "O(N), where N is the number of entries pending for the consumer",
      .arguments = kGroupConsumerArguments},
-    {.name = "help",
-     .arity = 2,
-     .flags = kLoading | kStale,
-     .keys = {},
-     .local = reply_help,
-     .group = "stream",
-     .summary = "Prints this help.",
-     .since = "5.0.0",
-     .complexity = "O(1)"},
+    help_subcommand("stream", "5.0.0"),
 };
 
 }  // namespace

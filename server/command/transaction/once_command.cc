@@ -5,6 +5,7 @@
 #include <charconv>
 
 #include "base/parse_number.h"
+#include "server/command/core/doc_args.h"
 #include "server/command/core/host.h"
 #include "server/command/core/local_text.h"
 
@@ -156,15 +157,7 @@ constexpr CommandSpec kSessionSubcommands[] = {
      .remark = "Returns at most 1000 sessions. Use `FROM` to continue from a session ID.",
      .tips = "nondeterministic_output",
      .validate = validate_session_list},
-    {.name = "help",
-     .arity = 2,
-     .flags = kLoading | kStale,
-     .keys = {},
-     .local = reply_help,
-     .group = "raft",
-     .summary = "Prints this help.",
-     .since = kOnceSinceVersion,
-     .complexity = "O(1)"},
+    help_subcommand("raft", kOnceSinceVersion),
 };
 
 }  // namespace
