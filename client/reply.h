@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <string>
+#include <string_view>
 #include <vector>
 
 namespace raftkv::client {
@@ -17,6 +18,14 @@ struct Reply {
 
   bool is_nil() const { return type == Type::kNil; }
   bool is_error() const { return type == Type::kError; }
+  // A value of a map, which RESP2 sends as a flat array of names and values. Nil if it is absent.
+  const Reply& field(std::string_view name) const {
+    for (size_t i = 0; i + 1 < elements.size(); i += 2) {
+      if (elements[i].text == name) return elements[i + 1];
+    }
+    static const Reply nil;
+    return nil;
+  }
 
   friend bool operator==(const Reply&, const Reply&) = default;
 };

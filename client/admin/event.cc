@@ -4,28 +4,17 @@
 #include <fmt/format.h>
 
 namespace raftkv::client {
-namespace {
-
-// `fields`: name, value, name, value, ...
-Event read_event(const Reply& fields, const std::string& node) {
-  Event event{.node = node};
-  for (size_t i = 0; i + 1 < fields.elements.size(); i += 2) {
-    const std::string& name = fields.elements[i].text;
-    const Reply& value = fields.elements[i + 1];
-    if (name == "time_us") event.time_us = value.integer;
-    if (name == "severity") event.severity = value.text;
-    if (name == "kind") event.kind = value.text;
-    if (name == "text") event.text = value.text;
-  }
-  return event;
-}
-
-}  // namespace
 
 std::vector<Event> parse_events(const Reply& reply, const std::string& node) {
   std::vector<Event> events;
   events.reserve(reply.elements.size());
-  for (const Reply& one : reply.elements) events.push_back(read_event(one, node));
+  for (const Reply& one : reply.elements) {
+    Event& event = events.emplace_back(Event{.node = node});
+    event.time_us = one.field("time_us").integer;
+    event.severity = one.field("severity").text;
+    event.kind = one.field("kind").text;
+    event.text = one.field("text").text;
+  }
   return events;
 }
 

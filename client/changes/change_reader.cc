@@ -52,15 +52,9 @@ Result<bool> ChangeReader::seek(std::optional<ChangeId> after) {
       client_->command({.args = {"XINFO", "STREAM", stream_}, .retry = Retry::kRead, .key_at = 2});
   if (!info && info.error().text == "ERR no such key") return false;
   if (!info) return std::unexpected(info.error());
-  ChangeId last;
-  bool is_empty = false;
-  for (size_t i = 0; i + 1 < info->elements.size(); i += 2) {
-    const std::string& name = info->elements[i].text;
-    const Reply& value = info->elements[i + 1];
-    if (name == "last-generated-id") last = ChangeId::parse(value.text).value_or(last);
-    if (name == "length") is_empty = value.integer == 0;
-    if (name == "last-entry") saw_end_ = is_end_event(parse_change_event(value));
-  }
+  const ChangeId last = ChangeId::parse(info->field("last-generated-id").text).value_or(ChangeId());
+  const bool is_empty = info->field("length").integer == 0;
+  saw_end_ = is_end_event(parse_change_event(info->field("last-entry")));
   position_ = after.value_or(last);
   if (is_empty && position_ != ChangeId() && position_ < last)
     return std::unexpected(describe_jump({last.unix_ms, last.number + 1}));

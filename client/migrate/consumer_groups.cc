@@ -46,14 +46,6 @@ Pipeline pipeline_to(Target& target, uint32_t database) {
   };
 }
 
-// A value in a flat list of names and values; nil if it is absent.
-Reply field_of(const Reply& list, std::string_view name) {
-  for (size_t i = 0; i + 1 < list.elements.size(); i += 2) {
-    if (list.elements[i].text == name) return list.elements[i + 1];
-  }
-  return {};
-}
-
 // The groups of each stream, without consumers and pending entries. None for a key that has
 // expired, and none if XINFO is refused.
 Result<std::vector<Groups>> list_groups(const Pipeline& pipeline, RedisSource::Keys streams) {
@@ -63,9 +55,9 @@ Result<std::vector<Groups>> list_groups(const Pipeline& pipeline, RedisSource::K
   std::vector<Groups> all(streams.size());
   for (size_t i = 0; i < streams.size(); ++i) {
     for (const Reply& row : answers[i].elements) {
-      Group& group = all[i][field_of(row, "name").text];
-      group.last_id = field_of(row, "last-delivered-id").text;
-      if (const Reply read = field_of(row, "entries-read"); !read.is_nil())
+      Group& group = all[i][row.field("name").text];
+      group.last_id = row.field("last-delivered-id").text;
+      if (const Reply& read = row.field("entries-read"); !read.is_nil())
         group.entries_read = read.integer;
     }
   }
@@ -86,8 +78,7 @@ Result<std::vector<Groups>> read_groups(const Pipeline& pipeline, RedisSource::K
   auto answer = answers.begin();
   for (Groups& groups : *all) {
     for (auto& [name, group] : groups) {
-      for (const Reply& row : answer++->elements)
-        group.consumers.insert(field_of(row, "name").text);
+      for (const Reply& row : answer++->elements) group.consumers.insert(row.field("name").text);
       // Each row has the ID, the consumer, the idle time and the count.
       for (const Reply& row : answer++->elements) {
         group.pending[row.elements.at(0).text] = {row.elements.at(1).text,

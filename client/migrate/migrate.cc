@@ -44,7 +44,7 @@ std::string change_stream_advice(Target& target) {
   return fmt::format(
       "\nThe change stream {} counts as a key. Before a migration, delete its rule with "
       "'raftkv-cli changes delete' and the stream with DEL. Create it again after the cutover.",
-      printable_key(list->elements[0].elements.at(1).text));
+      printable_key(list->elements[0].field("stream").text));
 }
 
 // The cluster would refuse to begin, too, but with the advice to delete its data.

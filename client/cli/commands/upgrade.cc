@@ -24,21 +24,10 @@ struct Versions {
   }
 };
 
-// The value of a field in a list of names and values; nil if there is none.
-Reply reply_field_named(const Reply& fields, std::string_view name) {
-  for (size_t i = 0; i + 1 < fields.elements.size(); i += 2) {
-    if (fields.elements[i].text == name) return fields.elements[i + 1];
-  }
-  return {};
-}
-
 Versions parse_versions(const Reply& reply) {
-  Versions versions{.cluster = reply_field_named(reply, "cluster_version").integer,
-                    .supported = {}};
-  const Reply members = reply_field_named(reply, "members");
-  for (const Reply& member : members.elements) {
-    versions.supported[reply_field_named(member, "id").integer] =
-        reply_field_named(member, "supports").integer;
+  Versions versions{.cluster = reply.field("cluster_version").integer, .supported = {}};
+  for (const Reply& member : reply.field("members").elements) {
+    versions.supported[member.field("id").integer] = member.field("supports").integer;
   }
   return versions;
 }

@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 
-#include <map>
 #include <string_view>
 #include <utility>
 
@@ -19,13 +18,10 @@ std::unexpected<Error> ShardReport::error(std::string_view predicate) const {
 
 Result<ShardReport> parse_shard_report(const Reply& reply, std::chrono::milliseconds asked_at,
                                        std::chrono::milliseconds answered_at) {
-  std::map<std::string_view, Reply> fields;
-  for (size_t i = 0; i + 1 < reply.elements.size(); i += 2)
-    fields.emplace(reply.elements[i].text, reply.elements[i + 1]);
-  const auto phase = parse_shard_phase(fields["phase"].text);
-  auto record = ShardRecord::decode(fields["record"].text);
-  const auto self = Topology::decode(fields["self"].text);
-  auto rules = decode_change_rules(fields["change_rules"].text);
+  const auto phase = parse_shard_phase(reply.field("phase").text);
+  auto record = ShardRecord::decode(reply.field("record").text);
+  const auto self = Topology::decode(reply.field("self").text);
+  auto rules = decode_change_rules(reply.field("change_rules").text);
   if (!phase || !rules || !record || !self || self->shards.size() != 1) {
     return std::unexpected(Error{ErrorCode::kErrorReply,
                                  "could not parse the reply to RAFT.SHARD STATE; make sure that "
@@ -36,18 +32,18 @@ Result<ShardReport> parse_shard_report(const Reply& reply, std::chrono::millisec
                      .record = *std::move(record),
                      .self = self->shards.begin()->second,
                      .change_rules = *std::move(rules),
-                     .import_idle_ms = fields["import_idle_ms"].integer,
-                     .keys = fields["keys"].integer,
-                     .used_memory = fields["used_memory"].integer,
-                     .maxmemory = fields["maxmemory"].integer,
-                     .refuses_imports = fields["refuses_imports"].integer != 0,
-                     .time_ms = fields["time_ms"].integer,
-                     .cluster_version = fields["cluster_version"].integer,
-                     .cross_slot_calls = fields["cross_slot_calls"].integer,
-                     .plain_clients = fields["plain_clients"].integer,
-                     .refuses_copies = fields["refuses_copies"].integer != 0,
-                     .requires_password = fields["password"].text != "none",
-                     .has_own_password = fields["password"].text == "own",
+                     .import_idle_ms = reply.field("import_idle_ms").integer,
+                     .keys = reply.field("keys").integer,
+                     .used_memory = reply.field("used_memory").integer,
+                     .maxmemory = reply.field("maxmemory").integer,
+                     .refuses_imports = reply.field("refuses_imports").integer != 0,
+                     .time_ms = reply.field("time_ms").integer,
+                     .cluster_version = reply.field("cluster_version").integer,
+                     .cross_slot_calls = reply.field("cross_slot_calls").integer,
+                     .plain_clients = reply.field("plain_clients").integer,
+                     .refuses_copies = reply.field("refuses_copies").integer != 0,
+                     .requires_password = reply.field("password").text != "none",
+                     .has_own_password = reply.field("password").text == "own",
                      .asked_at = asked_at,
                      .answered_at = answered_at};
 }

@@ -194,7 +194,7 @@ std::string BackupRecords::encode() const {
   return bytes;
 }
 
-std::optional<BackupRecords> BackupRecords::decode(std::string_view bytes) {
+Result<BackupRecords> BackupRecords::decode(std::string_view bytes) {
   BackupRecords decoded;
   WireReader reader(bytes);
   decoded.first_unix_s_ = static_cast<int64_t>(reader.varint("the first time"));
@@ -207,7 +207,7 @@ std::optional<BackupRecords> BackupRecords::decode(std::string_view bytes) {
     for (const auto number : kNumbers) record.*number = reader.varint("a number");
     for (Periods* periods : {&record.restorable, &record.lost}) {
       const uint64_t count = reader.varint("the number of periods");
-      if (count > kPeriodsMax) return std::nullopt;
+      if (count > kPeriodsMax) return std::unexpected("too many periods");
       periods->resize(count);
       for (Period& period : *periods) {
         for (uint64_t* number : {&period.first, &period.last, &period.until_us})
@@ -216,7 +216,8 @@ std::optional<BackupRecords> BackupRecords::decode(std::string_view bytes) {
     }
     decoded.records_[location] = std::move(record);
   }
-  if (reader.failed() || decoded.records_.size() > kLocationsMax) return std::nullopt;
+  if (reader.failed()) return std::unexpected(reader.error());
+  if (decoded.records_.size() > kLocationsMax) return std::unexpected("too many locations");
   return decoded;
 }
 

@@ -4,11 +4,11 @@
 
 #include <cstdint>
 #include <map>
-#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "server/command/core/command.h"
 #include "server/stats/backup_status.h"
 #include "storage/snapshot/snapshot_part.h"
@@ -25,8 +25,8 @@ class BackupRecords final : public storage::SnapshotPart {
   void begin_scan(Take take) override { take(encode()); }
   bool advance_scan(size_t) override { return false; }
   void abandon_scan() override {}
-  // Nothing if the bytes are not those of this part.
-  static std::optional<BackupRecords> decode(std::string_view bytes);
+  // The error says what is wrong with the bytes.
+  static Result<BackupRecords> decode(std::string_view bytes);
 
   // Executes a subcommand whose arguments are valid. All times are those of the log's clock.
   void run(StateOperation operation, DataContext& context, uint64_t now_us);

@@ -40,75 +40,28 @@ Result<LoadedState> decode_loaded_state(storage::LoadedSnapshot snapshot) {
                     .scripts = {},
                     .libraries = {},
                     .settings = {}};
-  for (auto& [name, bytes] : snapshot.parts) {
-    if (name == ScriptTable::kName) {
-      auto scripts = ScriptTable::decode(bytes);
-      if (!scripts)
-        return std::unexpected("could not load the snapshot's scripts: " + scripts.error().text);
-      state.scripts = *std::move(scripts);
-      continue;
+  const auto store = [](auto& part, auto decoded) -> Result<> {
+    part = RAFTKV_TRY(std::move(decoded));
+    return {};
+  };
+  const auto decode = [&](std::string_view name, std::string_view bytes) -> Result<> {
+    if (name == OnceTable::kName) return store(state.once, OnceTable::decode(bytes));
+    if (name == ScriptTable::kName) return store(state.scripts, ScriptTable::decode(bytes));
+    if (name == LibraryTable::kName)
+      return store(state.libraries, LibraryTable::decode(bytes, snapshot.libraries));
+    if (name == SharedSettings::kName) return store(state.settings, SharedSettings::decode(bytes));
+    if (name == UserTable::kName) return store(state.users, acl::UserSet::decode(bytes));
+    if (name == BackupRecords::kName) return store(state.backups, BackupRecords::decode(bytes));
+    if (name == ImportState::kName) return store(state.import, ImportState::decode(bytes));
+    if (name == ShardState::kName) return store(state.shard, ShardRecord::decode(bytes));
+    if (name == ChangeRules::kName) return store(state.change_rules, ChangeRules::decode(bytes));
+    return std::unexpected("this release does not support it; upgrade this node");
+  };
+  for (const auto& [name, bytes] : snapshot.parts) {
+    if (const auto decoded = decode(name, bytes); !decoded) {
+      return std::unexpected("could not load the snapshot's section '" + name +
+                             "': " + decoded.error().text);
     }
-    if (name == LibraryTable::kName) {
-      auto libraries = LibraryTable::decode(bytes, snapshot.libraries);
-      if (!libraries) {
-        return std::unexpected("could not load the snapshot's function libraries: " +
-                               libraries.error().text);
-      }
-      state.libraries = *std::move(libraries);
-      continue;
-    }
-    if (name == SharedSettings::kName) {
-      auto settings = SharedSettings::decode(bytes);
-      if (!settings)
-        return std::unexpected("could not load the snapshot's settings: " + settings.error().text);
-      state.settings = *std::move(settings);
-      continue;
-    }
-    if (name == UserTable::kName) {
-      auto users = acl::UserSet::decode(bytes);
-      if (!users)
-        return std::unexpected("could not load the snapshot's users: " + users.error().text);
-      state.users = *std::move(users);
-      continue;
-    }
-    if (name == BackupRecords::kName) {
-      auto backups = BackupRecords::decode(bytes);
-      if (!backups)
-        return std::unexpected("could not load the snapshot's backup records: invalid data");
-      state.backups = *std::move(backups);
-      continue;
-    }
-    if (name == ImportState::kName) {
-      auto import = ImportState::decode(bytes);
-      if (!import)
-        return std::unexpected("could not load the snapshot's import state: " +
-                               import.error().text);
-      state.import = *std::move(import);
-      continue;
-    }
-    if (name == ShardState::kName) {
-      auto shard = ShardRecord::decode(bytes);
-      if (!shard)
-        return std::unexpected("could not load the snapshot's shard state: " + shard.error().text);
-      state.shard = *std::move(shard);
-      continue;
-    }
-    if (name == ChangeRules::kName) {
-      auto rules = ChangeRules::decode(bytes);
-      if (!rules)
-        return std::unexpected("could not load the snapshot's change streams: " +
-                               rules.error().text);
-      state.change_rules = *std::move(rules);
-      continue;
-    }
-    if (name != OnceTable::kName) {
-      return std::unexpected("the snapshot contains the section '" + name +
-                             "', which this release does not support; upgrade this node");
-    }
-    auto once = OnceTable::decode(bytes);
-    if (!once)
-      return std::unexpected("could not load the snapshot's " + name + ": " + once.error().text);
-    state.once = *std::move(once);
   }
   return state;
 }

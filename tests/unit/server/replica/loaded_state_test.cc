@@ -22,7 +22,8 @@ TEST(LoadedPart, WithAnUnknownNameAsksForAnUpgrade) {
 TEST(LoadedPart, WithUnknownContentsIsRefused) {
   for (const std::string_view name :
        {ScriptTable::kName, LibraryTable::kName, SharedSettings::kName, UserTable::kName,
-        BackupRecords::kName, ImportState::kName, ShardState::kName, OnceTable::kName}) {
+        BackupRecords::kName, ImportState::kName, ShardState::kName, OnceTable::kName,
+        ChangeRules::kName}) {
     EXPECT_THAT(error_for_snapshot_part(name, "\x7f another format"),
                 testing::StartsWith("could not load the snapshot's "))
         << name;
