@@ -3,140 +3,106 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <functional>
 #include <map>
+#include <ranges>
+#include <utility>
 
 #include "client/shards/core/shard_report.h"
 
 namespace raftkv::client {
 namespace {
 
-// The ranges that can only move as a whole, in ascending order. Overlapping ranges are joined.
+// Divides all slots into the ranges that move as a whole: single slots, and the ranges of rules,
+// which are joined if they overlap.
 std::vector<SlotRange> indivisible_ranges(std::span<const ChangeRule> rules) {
-  std::multimap<uint16_t, uint16_t> sorted;
-  for (const ChangeRule& rule : rules) sorted.emplace(rule.slots.first, rule.slots.last);
   std::vector<SlotRange> ranges;
-  for (const auto& [first, last] : sorted) {
-    if (!ranges.empty() && ranges.back().contains(first)) {
-      ranges.back().last = std::max(ranges.back().last, last);
-    } else if (first != last) {
-      ranges.push_back({first, last});
-    }
+  for (uint16_t slot = 0; slot < kSlotCount; ++slot) {
+    const auto continues = [slot](const ChangeRule& rule) {
+      return rule.slots.first < slot && slot <= rule.slots.last;
+    };
+    if (std::ranges::none_of(rules, continues)) ranges.push_back({slot, slot});
+    ranges.back().last = slot;
   }
   return ranges;
 }
 
-// The distribution that a plan is to reach. Each indivisible range is a block with a target shard.
-// The other slots are free: they are interchangeable, so only their number per shard is decided.
+// The distribution that a plan is to reach. Indivisible ranges of the same size are
+// interchangeable, so it only says how many of each size a shard gets.
 class SlotGoals {
  public:
   SlotGoals(const Topology& topology, std::span<const ChangeRule> rules) {
-    for (const uint32_t shard : topology.live_shards())
-      free_slots_[shard] = topology.slots.slots_of(shard);
+    for (const uint32_t shard : topology.live_shards()) totals_[shard] = 0;
     for (const SlotRange range : indivisible_ranges(rules)) {
-      const uint32_t owner = topology.slots.at(range.first).shard;
-      blocks_.push_back({range, owner, owner});
-      goals_[owner].in_blocks += blocks_.back().size();
-      free_slots_[owner] = free_slots_[owner] - SlotSet(range);
+      const Kind kind{range.last - range.first + 1, topology.slots.at(range.first).shard};
+      if (!totals_.contains(kind.shard)) continue;
+      owned_[kind].push_back(range);
+      add(kind, 1);
     }
-    for (const auto& [shard, slots] : free_slots_) goals_[shard].free = slots.size();
   }
 
   // Each step lowers the sum of the squared slot counts, so the steps come to an end. Whether a
   // step is possible depends only on the distribution, so a second run finds none.
   void balance() {
-    for (bool improved = !goals_.empty(); improved;) improved = shift_free_slot() || shift_block();
-  }
-
-  // The largest blocks go first, so that smaller blocks and free slots can even out the result.
-  void drain(uint32_t shard) {
-    size_t left = goals_[shard].free;
-    goals_.erase(shard);
-    std::ranges::stable_sort(blocks_, std::greater(), &Block::size);
-    for (Block& block : blocks_) {
-      if (block.from == shard) give_to_smallest(block);
+    while (!goals_.empty()) {
+      const uint32_t to = smallest();
+      const auto gain = [&, fewest = totals_[to]](const auto& goal) {
+        const auto& [kind, count] = goal;
+        const int lead = count == 0 ? 0 : totals_[kind.shard] - fewest - kind.size;
+        return std::pair(kind.size == 1 && lead > 0, kind.size * lead);  // single slots first
+      };
+      const auto best = std::ranges::max_element(goals_, {}, gain);
+      if (gain(*best).second <= 0) return;
+      add(best->first, -1);
+      add({best->first.size, to}, 1);
     }
-    for (; left > 0; --left) ++goals_[smallest()].free;
   }
 
-  // A shard gives away its highest free slots, so the ranges stay few.
-  MovePlan plan() const {
-    std::map<uint32_t, int64_t> surplus;
-    for (const auto& [shard, slots] : free_slots_) surplus[shard] = std::ssize(slots);
-    for (const auto& [shard, goal] : goals_) surplus[shard] -= static_cast<int64_t>(goal.free);
-    MovePlan moves;
-    for (const auto& [from, owned] : free_slots_) {
-      uint16_t slot = kSlotCount;
-      for (const auto& [to, goal] : goals_) {
-        SlotSet slots;
-        while (surplus[from] > 0 && surplus[to] < 0) {
-          if (!owned.contains(--slot)) continue;
-          slots.add({slot, slot});
-          --surplus[from];
-          ++surplus[to];
+  // The largest ranges go first, so that the smaller ones can even out the result.
+  void drain(uint32_t shard) {
+    totals_.erase(shard);
+    for (const auto& [kind, ranges] : std::views::reverse(owned_)) {
+      if (kind.shard != shard) continue;
+      for (int& left = goals_[kind]; left > 0; --left) add({kind.size, smallest()}, 1);
+    }
+  }
+
+  // A shard gives away its highest slots, so the slot map stays compact.
+  MovePlan plan() && {
+    std::map<std::pair<uint32_t, uint32_t>, SlotSet> moves;
+    for (const auto& [from, kept] : goals_) {
+      for (const auto& [to, wanted] : goals_) {
+        while (to.size == from.size && std::ssize(owned_[from]) > kept &&
+               std::ssize(owned_[to]) < wanted) {
+          moves[{from.shard, to.shard}].add(owned_[to].emplace_back(owned_[from].back()));
+          owned_[from].pop_back();
         }
-        for (const Block& block : blocks_) {
-          if (block.from == from && block.to == to) slots.add(block.range);
-        }
-        if (from != to && !slots.empty()) moves.push_back({from, to, slots});
       }
     }
-    return moves;
+    MovePlan all;
+    for (const auto& [shards, slots] : moves) all.push_back({shards.first, shards.second, slots});
+    return all;
   }
 
  private:
-  struct Goal {
-    size_t free = 0;
-    size_t in_blocks = 0;
+  struct Kind {
+    int size = 0;  // in slots
+    uint32_t shard = 0;
 
-    size_t total() const { return free + in_blocks; }
+    friend auto operator<=>(const Kind&, const Kind&) = default;
   };
-  struct Block {
-    SlotRange range;
-    uint32_t from = 0;
-    uint32_t to = 0;
 
-    size_t size() const { return size_t{range.last} - range.first + 1; }
-  };
+  void add(Kind kind, int count) {
+    goals_[kind] += count;
+    totals_[kind.shard] += count * kind.size;
+  }
 
   uint32_t smallest() const {
-    const auto total = [](const auto& entry) { return entry.second.total(); };
-    return std::ranges::min_element(goals_, {}, total)->first;
+    return std::ranges::min_element(totals_, {}, [](const auto& one) { return one.second; })->first;
   }
 
-  void give_to_smallest(Block& block) {
-    block.to = smallest();
-    goals_[block.to].in_blocks += block.size();
-  }
-
-  bool shift_free_slot() {
-    const auto rank = [](const auto& entry) {
-      return entry.second.free == 0 ? 0 : entry.second.total();
-    };
-    auto& donor = *std::ranges::max_element(goals_, {}, rank);
-    Goal& fewest = goals_[smallest()];
-    if (rank(donor) <= fewest.total() + 1) return false;
-    --donor.second.free;
-    ++fewest.free;
-    return true;
-  }
-
-  bool shift_block() {
-    const size_t fewest = goals_[smallest()].total();
-    const auto gain = [&](const Block& block) {
-      const size_t lead = goals_[block.to].total() - fewest;
-      return lead > block.size() ? block.size() * (lead - block.size()) : 0;
-    };
-    const auto best = std::ranges::max_element(blocks_.rbegin(), blocks_.rend(), {}, gain);
-    if (best == blocks_.rend() || gain(*best) == 0) return false;
-    goals_[best->to].in_blocks -= best->size();
-    give_to_smallest(*best);
-    return true;
-  }
-
-  std::map<uint32_t, SlotSet> free_slots_;  // by their present shard
-  std::map<uint32_t, Goal> goals_;          // by shard
-  std::vector<Block> blocks_;
+  std::map<Kind, std::vector<SlotRange>> owned_;
+  std::map<Kind, int> goals_;       // in ranges
+  std::map<uint32_t, int> totals_;  // the goal of each shard, in slots
 };
 
 }  // namespace
@@ -158,13 +124,13 @@ MovePlan plan_move(const Topology& topology, const SlotSet& slots, uint32_t to) 
 MovePlan plan_rebalance(const Topology& topology, std::span<const ChangeRule> rules) {
   SlotGoals goals(topology, rules);
   goals.balance();
-  return goals.plan();
+  return std::move(goals).plan();
 }
 
 MovePlan plan_removal(const Topology& topology, std::span<const ChangeRule> rules, uint32_t shard) {
   SlotGoals goals(topology, rules);
   goals.drain(shard);
-  return goals.plan();
+  return std::move(goals).plan();
 }
 
 }  // namespace raftkv::client
