@@ -1,7 +1,9 @@
-// Reads a decimal number from a text that has nothing else.
+// Reads a decimal number or a size from a text that has nothing else.
 #pragma once
 
 #include <charconv>
+#include <cstdint>
+#include <optional>
 #include <string_view>
 
 namespace raftkv {
@@ -13,5 +15,10 @@ template <typename Number>
   const auto [end, error] = std::from_chars(text.data(), last, value);
   return error == std::errc() && end == last;
 }
+
+// A number of bytes as CONFIG SET takes it: "1024", "64kb" (1024 each), "64k" (1000), up to gb,
+// or with units that leave no doubt: "64KiB".
+// Case does not matter.
+std::optional<uint64_t> parse_bytes(std::string_view text);
 
 }  // namespace raftkv

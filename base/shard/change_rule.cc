@@ -2,9 +2,25 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+#include <ranges>
+
+#include "base/ascii.h"
 #include "base/printable_key.h"
 
 namespace raftkv {
+
+std::optional<uint8_t> parse_change_ops(std::string_view list) {
+  uint8_t ops = 0;
+  for (const auto part : std::views::split(list, ',')) {
+    const auto* found = std::ranges::find_if(kChangeOpNames, [&part](std::string_view name) {
+      return same_word(name, {part.begin(), part.end()});
+    });
+    if (found == std::end(kChangeOpNames)) return std::nullopt;
+    ops |= 1U << (found - kChangeOpNames);
+  }
+  return ops == 0 ? std::nullopt : std::optional(ops);
+}
 
 Result<> ChangeRule::validate() const {
   constexpr size_t kNameBytesMax = 1024;
@@ -13,7 +29,8 @@ Result<> ChangeRule::validate() const {
   if (value_bytes_max > uint64_t{64} << 10) return std::unexpected("VALUES must not exceed 64 KiB");
   // Memory is freed in pages, so a smaller stream would lose all its events at each trim.
   if (bytes_max < uint64_t{4} << 10 || bytes_max > uint64_t{1} << 40)
-    return std::unexpected("MAXBYTES must be between 4 KiB and 1024 GiB");
+    return std::unexpected(
+        fmt::format("MAXBYTES must be between 4 KiB and 1024 GiB, not {} bytes", bytes_max));
   const SlotRange tagged = slots_of_prefix(prefix);
   if (tagged != kAllSlots && !slots.contains(tagged.first)) {
     return std::unexpected(fmt::format(
@@ -62,6 +79,33 @@ SlotRange slots_of_prefix(std::string_view prefix) {
   return {key_slot(prefix), key_slot(prefix)};
 }
 
+Result<> check_rule_limits(std::span<const ChangeRule> existing, std::span<const ChangeRule> added,
+                           uint64_t maxmemory) {
+  size_t count = added.size();
+  uint64_t bytes = 0;
+  uint64_t bytes_before = 0;
+  for (const ChangeRule& rule : added) bytes += rule.bytes_max;
+  for (const ChangeRule& rule : existing) {
+    bytes_before += rule.bytes_max;
+    if (std::ranges::any_of(added, [&](const auto& one) { return one.has_stream_of(rule); }))
+      continue;
+    bytes += rule.bytes_max;
+    ++count;
+  }
+  if (count > std::max(kChangeRulesMax, existing.size())) {
+    return std::unexpected(
+        fmt::format("a shard can have at most {} change streams; use fewer parts, or remove unused "
+                    "streams with RAFT.CHANGES DEL",
+                    kChangeRulesMax));
+  }
+  // After maxmemory was lowered, rules must still be able to shrink one by one.
+  if (maxmemory == 0 || bytes <= std::max(maxmemory / 4, bytes_before)) return {};
+  return std::unexpected(fmt::format(
+      "the MAXBYTES of the shard's change streams would add up to {} bytes, but the limit is "
+      "{} (a quarter of maxmemory); lower MAXBYTES or increase maxmemory",
+      bytes, maxmemory / 4));
+}
+
 std::string encode_change_rules(std::span<const ChangeRule> rules) {
   std::string bytes;
   for (const ChangeRule& rule : rules) rule.encode(bytes);
@@ -87,7 +131,8 @@ Result<std::vector<ChangeRule>> rules_moving_with(std::span<const ChangeRule> ru
     if (!rule.lies_within(slots)) {
       return std::unexpected(fmt::format(
           "the change stream {} covers slots {}, which can only move together. Move the whole "
-          "range, or replace the stream with smaller parts ('raftkv-cli changes create --parts')",
+          "range, or replace the stream with smaller parts under another name ('raftkv-cli changes "
+          "create --parts')",
           printable_key(rule.stream), SlotSet(rule.slots).text()));
     }
     moving.push_back(rule);

@@ -5,6 +5,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -22,6 +23,8 @@ inline constexpr size_t kChangeRulesMax = 128;        // in one shard
 // What has happened to a key. The numbers are stored, as bit positions in ChangeRule::ops.
 enum class ChangeOp : uint8_t { kPut, kDel, kExpired, kEvicted };
 inline constexpr std::string_view kChangeOpNames[] = {"put", "del", "expired", "evicted"};
+// Reads a list such as "put,del" as ChangeRule::ops.
+std::optional<uint8_t> parse_change_ops(std::string_view list);
 
 // The defaults and limits belong to the log's format, because replicas parse RAFT.CHANGES SET.
 struct ChangeRule {
@@ -39,9 +42,16 @@ struct ChangeRule {
   SlotRange slots = kAllSlots;
 
   bool reports(ChangeOp op) const { return (ops >> static_cast<int>(op) & 1) != 0; }
-  // Checks the prefix and the slot, but not the database.
-  bool matches(std::string_view key) const {
-    return key.starts_with(prefix) && (slots == kAllSlots || slots.contains(key_slot(key)));
+  // `slot`: that of the key.
+  bool matches(uint32_t key_database, std::string_view key, uint16_t slot) const {
+    return slots.contains(slot) && key_database == database && key.starts_with(prefix);
+  }
+  bool has_stream_of(const ChangeRule& other) const {
+    return database == other.database && stream == other.stream;
+  }
+  bool gives_events_of(const ChangeRule& other) const {
+    return prefix == other.prefix && ops == other.ops && slots == other.slots &&
+           value_bytes_max == other.value_bytes_max;
   }
   bool lies_within(const SlotSet& set) const { return (SlotSet(slots) - set).empty(); }
   // The error names the option of RAFT.CHANGES SET that is out of range.
@@ -56,6 +66,11 @@ struct ChangeRule {
 
 // The slots of keys with this prefix: one slot if it contains a hash tag, or else all slots.
 SlotRange slots_of_prefix(std::string_view prefix);
+
+// Fails if a shard that has the `existing` rules has no room for the `added` ones, which may
+// replace some of them. `maxmemory`: in bytes; 0 means no limit.
+Result<> check_rule_limits(std::span<const ChangeRule> existing, std::span<const ChangeRule> added,
+                           uint64_t maxmemory);
 
 // The form in which RAFT.SHARD passes rules. It is empty if there is no rule.
 std::string encode_change_rules(std::span<const ChangeRule> rules);

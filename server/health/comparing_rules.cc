@@ -137,19 +137,21 @@ std::optional<Finding> diagnose_change_stream(const ChangeStreamStatus& stream) 
   // A trim may free much more than it has to, which shortens the backlog of a stuck group.
   if (stream.backlog_ratio() >= kBacklogRatioMax || stream.has_unread_gap) {
     const std::string effect =
-        stream.refuses_writes() ? "The stream is full, so writes to its keys are refused."
-        : stream.rule.keep      ? "Writes to its keys will be refused when the stream is full."
+        stream.refuses_writes() ? "The stream is full, so writes to matching keys are refused."
+        : stream.rule.keep      ? "Writes will be refused when the stream is full."
         : stream.has_unread_gap ? "The stream " + dropped
                                 : "Events will be dropped when the stream is full.";
-    return Finding{Severity::kWarning, Rule::kChangeStream, 0,
+    return Finding{stream.refuses_writes() ? Severity::kError : Severity::kWarning,
+                   Rule::kChangeStream, 0,
                    fmt::format("The consumer group {} is {} behind on the change stream {}. {}",
                                printable_key(stream.slowest_group), plural(stream.backlog, "event"),
                                name, effect),
-                   "Check that the group's consumers are running and acknowledge their events. If "
+                   "Check that the group's consumers are running and acknowledge their events. "
+                   "After a 'gap' event, they must resynchronize. If "
                    "the group is no longer used, remove it with XGROUP DESTROY. To increase "
                    "MAXBYTES, set the rule again with all of its options."};
   }
-  if (!dropped_recently) return std::nullopt;
+  if (!dropped_recently || stream.groups == 0) return std::nullopt;
   return Finding{Severity::kWarning, Rule::kChangeStream, 0,
                  fmt::format("The change stream {} {}", name, dropped),
                  "Resynchronize the consumers that received a 'gap' event. To increase MAXBYTES or "

@@ -324,11 +324,7 @@ uint64_t HealthMonitor::write_wait_us(const raft::Status& status) {
 }
 
 bool HealthMonitor::lacks_memory() {
-  const Stats& stats = host_.node.stats();
-  const auto found = stats.errors.find("OOM");
-  const uint64_t errors = found == stats.errors.end() ? 0 : found->second;
-  return memory_errors_.update(errors - std::min(errors, stats.change_stream_refusals), now_us_,
-                               kLacksMemoryUs);
+  return memory_errors_.update(host_.node.stats().memory_refusals, now_us_, kLacksMemoryUs);
 }
 
 bool HealthMonitor::drops_clients() {

@@ -7,6 +7,7 @@
 #include <sstream>
 #include <vector>
 
+#include "base/parse_number.h"
 #include "server/command/core/local_text.h"
 
 namespace raftkv::server {

@@ -6,6 +6,7 @@
 #include <unordered_set>
 #include <utility>
 
+#include "base/printable_key.h"
 #include "server/replica/replica.h"
 #include "storage/snapshot/rdb/rdb_payload.h"
 
@@ -84,6 +85,12 @@ void KeyMigration::dump_keys(Item& item, const generic::MigrateCall& call) {
   for (const std::string_view name : call.keys) {
     if (item.stopped()) return;
     if (!item.exists({database, name}) || !seen.insert(name).second) continue;
+    if (!copy_ && replica_.state().change_rules().is_stream({database, name})) {
+      return item.stop(
+          fmt::format("ERR {} is a change stream and cannot be moved; use COPY, or delete its rule "
+                      "with RAFT.CHANGES DEL. Nothing was sent",
+                      printable_key(name)));
+    }
     Key& key = keys_.emplace_back(name, replica_.observers().watches());
     key.watch.add({database, name}, true);
     bytes_ += sizeof(Key) + name.size() + key.watch.memory();

@@ -6,6 +6,7 @@
 #include <limits>
 #include <optional>
 
+#include "base/parse_number.h"
 #include "server/command/core/local_text.h"
 
 namespace raftkv::server {

@@ -48,9 +48,9 @@ struct Stats {
   uint64_t entries_applied = 0;
   uint64_t commands_applied = 0;  // writes in those entries
   uint64_t reads_granted = 0;
-  uint64_t change_stream_refusals = 0;  // OOM errors because a stream with KEEP was full
-  uint64_t commands_timed_out = 0;      // stopped at the time ceiling
-  uint64_t standby_turns = 0;           // in which the standby thread ran consensus
+  uint64_t memory_refusals = 0;     // OOM errors, except for those of a full change stream
+  uint64_t commands_timed_out = 0;  // stopped at the time ceiling
+  uint64_t standby_turns = 0;       // in which the standby thread ran consensus
   uint64_t moved_replies = 0;
   uint64_t cross_slot_calls = 0;  // that would fail if there were several shards
   uint64_t unknown_outcomes = 0;  // -UNKNOWN replies

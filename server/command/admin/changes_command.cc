@@ -3,10 +3,10 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
-#include <algorithm>
-#include <ranges>
+#include <utility>
 #include <vector>
 
+#include "base/parse_number.h"
 #include "base/printable_key.h"
 #include "server/command/args/arg_reader.h"
 #include "server/command/core/doc_args.h"
@@ -16,18 +16,10 @@ namespace {
 
 uint8_t read_change_ops(ArgReader& in) {
   const std::string_view list = in.word();
-  bool valid = !list.empty();
-  uint8_t ops = 0;
-  for (const auto part : std::views::split(list, ',')) {
-    const auto* found = std::ranges::find(kChangeOpNames, lower_word({part.begin(), part.end()}));
-    valid &= found != std::end(kChangeOpNames);
-    ops |= 1U << (found - kChangeOpNames);
-  }
-  if (!valid) {
-    in.fail("ERR ONLY must be a comma-separated list of put, del, expired and evicted, not " +
-            printable_key(list));
-  }
-  return ops;
+  return in.require(
+      parse_change_ops(list),
+      "ERR ONLY must be a comma-separated list of put, del, expired and evicted, not " +
+          printable_key(list));
 }
 
 uint64_t read_rule_size(ArgReader& in, std::string_view option) {

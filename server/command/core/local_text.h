@@ -36,11 +36,6 @@ std::optional<int64_t> parse_integer(std::string_view text);
 // The number of one of `count` databases. The error is Redis's.
 Result<uint32_t> parse_database(std::string_view text, uint32_t count);
 
-// A number of bytes as CONFIG SET takes it: "1024", "64kb" (1024 each), "64k" (1000), up to gb,
-// or with units that leave no doubt: "64KiB".
-// Case does not matter.
-std::optional<uint64_t> parse_bytes(std::string_view text);
-
 // "<host>:<port>" split at its last colon; the port as text. An IPv6 host keeps no brackets.
 struct HostPort {
   std::string_view host;

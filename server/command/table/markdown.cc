@@ -73,12 +73,21 @@ std::string syntax(const NamedCommand& command) {
   return escape_table_cell(text);
 }
 
+// A container and its HELP are as old as the oldest of the other subcommands.
+uint32_t first_cluster_version(const NamedCommand& command) {
+  uint32_t oldest = UINT32_MAX;
+  for (const CommandSpec& one : (command.parent ? command.parent : command.spec)->subcommands) {
+    if (std::string_view(one.name) != "help") oldest = std::min(oldest, one.cluster_version);
+  }
+  return std::max(command.spec->cluster_version, oldest == UINT32_MAX ? 1 : oldest);
+}
+
 std::string since(const NamedCommand& command) {
   const CommandSpec& spec = *command.spec;
   const bool ours = is_raftkv_command(command);
-  if (spec.cluster_version == 1) return ours ? "RaftKV 1.0" : spec.since;
-  const std::string version =
-      fmt::format("[cluster version](../operating/upgrades.md) {}", spec.cluster_version);
+  const uint32_t first = first_cluster_version(command);
+  if (first == 1) return ours ? "RaftKV 1.0" : spec.since;
+  const std::string version = fmt::format("[cluster version](../operating/upgrades.md) {}", first);
   return ours ? version : fmt::format("{}, {}", spec.since, version);
 }
 

@@ -31,13 +31,6 @@ std::string validate_adoption(const data::Entry& entry, int64_t unix_ms) {
   return validate_change_groups(stream);
 }
 
-// Readers resynchronize after a `start`, which a change of the limit must not force upon them.
-bool gives_same_events(ChangeRule one, const ChangeRule& other) {
-  one.bytes_max = other.bytes_max;
-  one.keep = other.keep;
-  return one == other;
-}
-
 }  // namespace
 
 void Item::change_rule(const CommandSpec& spec, Args args, uint32_t database,
@@ -58,8 +51,11 @@ void Item::change_rule(const CommandSpec& spec, Args args, uint32_t database,
   run_write(spec, args, database, reply, caller);
   if (!wrote()) return;
   audit(acl::Audit::describe(requester_->client, spec, args));
-  if (sets && existed && gives_same_events(old, rule)) return;
-  ChangeWriter(*this, state_, rule).write_marker(sets ? "start" : "end");
+  ChangeWriter writer(*this, state_, rule);
+  writer.trim();
+  // Readers resynchronize after a `start`, which a change of the limit must not force upon them.
+  if (sets && existed && rule.gives_events_of(old)) return;
+  writer.write_marker(sets ? "start" : "end");
 }
 
 std::string Item::validate_rule(const ChangeRule& rule) const {
@@ -81,30 +77,13 @@ std::string Item::validate_rule(const ChangeRule& rule) const {
 
 // Empty if the shard has room for the `added` rules, which may replace existing ones.
 std::string Item::validate_rule_limits(std::span<const ChangeRule> added) const {
-  const ChangeRules& rules = state_.change_rules();
-  size_t count = rules.size();
-  uint64_t bytes_before = 0;
-  for (size_t index = 0; index < rules.size(); ++index) bytes_before += rules.at(index).bytes_max;
-  uint64_t bytes = bytes_before;
   for (const ChangeRule& rule : added) {
     if (rule.database >= state_.database_count())
       return fmt::format("ERR database {} does not exist; increase --databases", rule.database);
-    const size_t replaced = rules.index_of({rule.database, rule.stream});
-    count += replaced == rules.size() ? 1 : 0;
-    bytes += rule.bytes_max - (replaced == rules.size() ? 0 : rules.at(replaced).bytes_max);
   }
-  if (count > std::max(kChangeRulesMax, rules.size())) {
-    return fmt::format(
-        "ERR a shard can have at most {} change streams; remove unused ones with RAFT.CHANGES DEL",
-        kChangeRulesMax);
-  }
-  // After maxmemory was lowered, rules must still be able to shrink one by one.
-  const uint64_t limit = memory_.limits().smallest();
-  if (limit == 0 || bytes <= std::max(limit / 4, bytes_before)) return "";
-  return fmt::format(
-      "ERR the MAXBYTES of this shard's change streams would add up to {} bytes, but the limit is "
-      "{} (a quarter of maxmemory); lower MAXBYTES or increase maxmemory",
-      bytes, limit / 4);
+  const Result<> fits = check_rule_limits(state_.change_rules().within(SlotSet::all()), added,
+                                          memory_.limits().smallest());
+  return fits ? "" : "ERR " + fits.error().text;
 }
 
 size_t Item::append_change_events() {

@@ -43,9 +43,9 @@ void ChangeCollector::on_key_event(uint32_t database, EventClass event_class,
   if (const size_t rule = rules_.index_of({database, key}); rule != rules_.size())
     return on_stream_event(rule, event);
   if (event.starts_with("xgroup-")) return;
+  const uint16_t slot = key_slot(key);
   for (size_t rule = 0; rule < rules_.size(); ++rule) {
-    if (rules_.at(rule).database == database && rules_.at(rule).matches(key))
-      on_match(rule, event_class, key);
+    if (rules_.at(rule).matches(database, key, slot)) on_match(rule, event_class, key);
   }
 }
 
@@ -54,9 +54,10 @@ void ChangeCollector::on_key_event(uint32_t database, EventClass event_class,
 void ChangeCollector::on_stream_event(size_t rule, std::string_view event) {
   StreamChanges& changes = changes_of(rule);
   if (event == "xtrim" || event == "xdel") {
-    changes.deletes_events = true;
+    possible_loss_ = {.rule = rule};
   } else if (event.starts_with("xgroup-")) {
-    changes.positions_group |= event == "xgroup-create" || event == "xgroup-setid";
+    changes.creates_group |= event == "xgroup-create";
+    if (event == "xgroup-create" || event == "xgroup-setid") possible_loss_ = {rule, named_group_};
   } else {
     violation_ = fmt::format(
         "ERR {} is a change stream; clients can only read it, trim it and manage its consumer "
@@ -83,29 +84,57 @@ void ChangeCollector::on_match(size_t rule, EventClass event_class, std::string_
     return;
   }
   changes.keys.push_back(std::move(change));
+  event_bytes_max_ += std::min(key.size(), kEventKeyBytesMax) + rules_.at(rule).value_bytes_max;
 }
 
 void ChangeCollector::before_write(const CommandSpec& spec, Args args, uint32_t database) {
+  note_gaps();
   if (find_flush_command(spec, args) != nullptr) return before_flush();
-  const auto [command, words] = unwrap(spec, args);
-  if (command->data == nullptr || words.size() < 2 || state_.shard().hides(words[1])) return;
-  if (const size_t rule = rules_.index_of({database, words[1]}); rule != rules_.size())
-    before_stream_command(rule, words.subspan(2));
+  const WrappedCommand call = unwrap(spec, args);
+  if (call.spec->data == nullptr || std::string_view(call.spec->group) != "stream") return;
+  for_each_key(spec, args, [&](std::string_view key) {
+    const size_t rule = rules_.index_of({database, key});
+    if (rule != rules_.size() && !state_.shard().hides(key))
+      before_stream_command(rule, call.spec->name, call.args);
+  });
+}
+
+void ChangeCollector::before_stream_command(size_t rule, std::string_view name, Args words) {
+  // An acknowledgement sends no key event, but may allow a trim that KEEP has prevented.
+  changes_of(rule);
+  if (same_word(words[0], "XGROUP")) named_group_ = words[3].substr(0, kEventKeyBytesMax);
+  if (name == "xcfgset") return on_stream_event(rule, name);  // it sends no key event
+  if (name == "xackdel") return before_deletion(rule, words.subspan(3));
+  if (name == "xdel" || name == "xdelex" || name == "xtrim")
+    before_deletion(rule, words.subspan(2));
 }
 
 // A client may delete events, but not what tells a group of their loss: its pending IDs and its
 // `gap` events.
-void ChangeCollector::before_stream_command(size_t rule, Args words) {
+void ChangeCollector::before_deletion(size_t rule, Args words) {
   const data::Stream events = stream_of(rules_.at(rule), state_.databases());
   for (const std::string_view word : words) {
     if (same_word(word, "DELREF")) {
-      changes_of(rule);
       violation_ =
           "ERR DELREF cannot be used on a change stream, because consumer groups would lose events "
           "without notice; use ACKED or KEEPREF. No changes were made";
     } else if (const auto id = stream::parse_id(word); id && is_unread_gap(events, *id)) {
       changes_of(rule).unread_gaps.push_back(*id);
     }
+  }
+}
+
+// Runs between commands, because the next one may read past the deleted events.
+void ChangeCollector::note_gaps() {
+  if (!possible_loss_) return;
+  const auto [rule, positioned] = *std::exchange(possible_loss_, std::nullopt);
+  const data::Stream events = stream_of(rules_.at(rule), state_.databases());
+  const data::StreamId deleted = events.head().max_deleted_id;
+  for (const auto& [name, group] : events.groups().all()) {
+    // ID 0 asks for the oldest remaining event, so that group misses only what is deleted later.
+    if (positioned && (name != *positioned || group.last_id == data::StreamId())) continue;
+    if (group.last_id < deleted || precedes_trimmed_events(events, group))
+      changes_[rule].gaps[std::string(name)] = std::max(last_trimmed_number(events), deleted.seq);
   }
 }
 
@@ -133,6 +162,7 @@ void ChangeCollector::all_changed(const AffectedDatabases& databases) {
 }
 
 const StreamChanges& ChangeCollector::finish(size_t rule) {
+  note_gaps();
   StreamChanges& changes = changes_[rule];
   remove_superseded_puts(changes.keys);
   for (KeyChange& change : changes.keys) {
@@ -143,6 +173,8 @@ const StreamChanges& ChangeCollector::finish(size_t rule) {
   }
   std::erase_if(changes.keys,
                 [&](const KeyChange& change) { return !rules_.at(rule).reports(change.op); });
+  changes.follows_own_events = std::ranges::find(written_, rule) != written_.end();
+  if (!changes.keys.empty() && changes.keys[0].op != ChangeOp::kEvicted) written_.push_back(rule);
   return changes;
 }
 
@@ -155,6 +187,8 @@ void ChangeCollector::clear() {
   }
   affected_.clear();
   keys_.clear();
+  event_bytes_max_ = 0;
+  possible_loss_.reset();
   violation_.clear();
 }
 

@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <map>
 #include <optional>
 #include <span>
 #include <string>
@@ -15,6 +16,9 @@
 #include "server/replica/state/state_machine.h"
 
 namespace raftkv::server {
+
+// Events have at most this many bytes of a key's name.
+inline constexpr size_t kEventKeyBytesMax = 4096;
 
 // One future event.
 struct KeyChange {
@@ -31,8 +35,10 @@ struct StreamChanges {
   std::vector<KeyChange> keys;
   // The item has created or written a matching key, whether or not the rule reports that.
   bool writes = false;
-  bool deletes_events = false;              // by XTRIM or XDEL
-  bool positions_group = false;             // by XGROUP CREATE or SETID
+  // These are evictions, and the stream already has events of the commands that caused them.
+  bool follows_own_events = false;
+  bool creates_group = false;
+  std::map<std::string, uint64_t> gaps;     // by consumer group: the last number that it has lost
   std::vector<data::StreamId> unread_gaps;  // that a command has named, perhaps to delete them
   bool flushes = false;
   data::StreamId last_id_before_flush;
@@ -43,6 +49,7 @@ class ChangeCollector final : private KeyListener {
   explicit ChangeCollector(const StateMachine& state)
       : state_(state), rules_(state.change_rules()) {}
 
+  void begin_item() { written_.clear(); }
   // The listener for a write. It passes all events on to `next`, which may be null.
   KeyListener* listener(KeyListener* next) {
     if (rules_.empty()) [[likely]]
@@ -54,6 +61,8 @@ class ChangeCollector final : private KeyListener {
   void before_write(const CommandSpec& spec, Args args, uint32_t database);
 
   bool empty() const { return affected_.empty(); }
+  // About the most bytes of names and values that the collected changes will give.
+  size_t event_bytes_max() const { return event_bytes_max_; }
   // The indexes of the rules that the item has affected.
   std::span<const size_t> affected() const { return affected_; }
   // The error with which the item must be aborted; empty if there is none.
@@ -64,12 +73,20 @@ class ChangeCollector final : private KeyListener {
   void clear();
 
  private:
+  // A command that may have left deleted events ahead of consumer groups.
+  struct PossibleLoss {
+    size_t rule = 0;
+    std::optional<std::string> positioned_group{};  // nothing if the command has deleted events
+  };
+
   void on_key_event(uint32_t database, EventClass event_class, std::string_view event,
                     std::string_view key) override;
   void all_changed(const AffectedDatabases& databases) override;
 
   void before_flush();
-  void before_stream_command(size_t rule, Args words);
+  void before_stream_command(size_t rule, std::string_view name, Args words);
+  void before_deletion(size_t rule, Args words);
+  void note_gaps();
   void on_stream_event(size_t rule, std::string_view event);
   void on_match(size_t rule, EventClass event_class, std::string_view key);
   void read_key(const ChangeRule& rule, KeyChange& change) const;
@@ -81,6 +98,10 @@ class ChangeCollector final : private KeyListener {
   std::vector<StreamChanges> changes_;  // by rule; kept between items to reuse their memory
   std::deque<std::string> keys_;        // shared by the rules, because a name may be very long
   std::vector<size_t> affected_;
+  std::vector<size_t> written_;  // the rules whose streams have events of the item's commands
+  size_t event_bytes_max_ = 0;
+  std::string named_group_;  // by the last XGROUP command
+  std::optional<PossibleLoss> possible_loss_;
   std::string violation_;
 };
 

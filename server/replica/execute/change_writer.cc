@@ -91,12 +91,12 @@ ChangeWriter::ChangeWriter(Item& item, StateMachine& state, const ChangeRule& ru
 
 // The stream is trimmed before the item's events are added, so blocked readers get all of them.
 void ChangeWriter::write(const StreamChanges& changes, bool of_client) {
-  if (changes.positions_group || changes.deletes_events) check_groups(changes);
+  check_groups(changes);
   if (item_.stopped()) return;
-  if ((changes.writes || !changes.keys.empty()) && is_full()) trim();
+  if ((rule_.keep || changes.writes || !changes.keys.empty()) && !changes.follows_own_events)
+    trim();
   const bool blocked = rule_.keep && !item_.stopped() && is_full();
   if (blocked && of_client && changes.writes) {
-    ++state_.counter().stats().change_stream_refusals;
     return item_.stop(fmt::format(
         "OOM the change stream {} is full; its consumer groups must acknowledge older events "
         "first. No changes were made. Run 'raftkv-cli changes list' to find the slowest group",
@@ -114,13 +114,12 @@ void ChangeWriter::write(const StreamChanges& changes, bool of_client) {
 }
 
 void ChangeWriter::write_marker(std::string_view op) {
-  if (is_full()) trim();
   append({"op", op});
 }
 
 void ChangeWriter::check_groups(const StreamChanges& changes) {
-  if (const std::string error = validate_change_groups(stream()); !error.empty())
-    return item_.stop(error);
+  const std::string error = changes.creates_group ? validate_change_groups(stream()) : "";
+  if (!error.empty()) return item_.stop(error);
   // Replacing the gap instead would keep a reader busy that deletes whatever it has read.
   const auto exists = [this](data::StreamId id) { return static_cast<bool>(stream().find(id)); };
   if (!std::ranges::all_of(changes.unread_gaps, exists)) {
@@ -128,28 +127,17 @@ void ChangeWriter::check_groups(const StreamChanges& changes) {
         "ERR cannot delete a 'gap' event that its consumer group has not read; use XACKDEL with "
         "ACKED, or XTRIM. No changes were made");
   }
-  announce_deletions(changes.deletes_events);
-}
-
-// Appends a `gap` for each group that has deleted events ahead of it. A group that is created at
-// ID 0 asks for the oldest remaining event, so it misses only what is deleted later.
-void ChangeWriter::announce_deletions(bool to_new_groups) {
-  const data::StreamId deleted = stream().head().max_deleted_id;
-  const uint64_t through = std::max(last_trimmed_number(stream()), deleted.seq);
-  std::vector<std::string> behind;
-  for (const auto& [name, group] : stream().groups().all()) {
-    if (group.last_id == data::StreamId() && !to_new_groups) continue;
-    if (group.last_id < deleted || precedes_trimmed_events(stream(), group))
-      behind.emplace_back(name);
+  if (changes.gaps.empty()) return;
+  for (const auto& [group, through] : changes.gaps) {
+    if (!item_.stopped() && stream().groups().find(group)) append_gap(group, through);
   }
-  for (const std::string& group : behind) append_gap(group, through);
-  if (behind.empty() || item_.stopped()) return;
-  if (is_full()) trim();
+  trim();
   // KEEP must not refuse the commands that relieve a stream, so maxmemory bounds these events.
   item_.raise_memory_class(MemoryClass::kLimited);
 }
 
 void ChangeWriter::trim() {
+  if (item_.stopped() || !is_full()) return;
   const uint64_t size = stream().size();
   std::vector<std::pair<std::string, uint64_t>> acknowledged;
   uint64_t acknowledged_by_all = size;

@@ -14,9 +14,6 @@
 
 namespace raftkv::server {
 
-// Events have at most this many bytes of a key's name.
-inline constexpr size_t kEventKeyBytesMax = 4096;
-
 // Empty if a change stream may have the consumer groups of `stream`; else the error.
 std::string validate_change_groups(const data::Stream& stream);
 
@@ -29,13 +26,13 @@ class ChangeWriter {
   void write(const StreamChanges& changes, bool of_client);
   // Appends `start` or `end`.
   void write_marker(std::string_view op);
+  // Drops old events until the stream is within its limit, as far as KEEP allows.
+  void trim();
 
  private:
   data::Stream stream() const { return stream_of(rule_, state_.databases()); }
   bool is_full() const { return stream().entries_memory() > rule_.bytes_max; }
   void check_groups(const StreamChanges& changes);
-  void announce_deletions(bool to_new_groups);
-  void trim();
   void append_gap(std::string_view group, uint64_t through);
   void append_change(const KeyChange& change, size_t left, bool omits_value);
   void append(Args fields);

@@ -35,12 +35,22 @@ std::vector<DatabaseKey> keys_in_records(std::string_view records) {
 // True if the item has deleted all keys that it has written. That may still take a little memory,
 // when the hash table merges two buckets.
 bool only_deletes_keys(const Item& item, const StateMachine& state) {
-  if (item.memory_class() != MemoryClass::kSlack) return false;
   std::vector<DatabaseKey> keys = keys_in_records(item.records());
   std::erase_if(keys, [&state](const auto& key) { return state.change_rules().is_stream(key); });
   return !keys.empty() && std::ranges::none_of(keys, [&state](const DatabaseKey& key) {
     return state.keyspace(key.database).find_stored(key.key) != nullptr;
   });
+}
+
+// Deletion and expiry may push change streams far beyond their limits.
+size_t excess_of_change_streams(const StateMachine& state) {
+  size_t bytes = 0;
+  for (size_t index = 0; index < state.change_rules().size(); ++index) {
+    const ChangeRule& rule = state.change_rules().at(index);
+    const size_t used = stream_of(rule, state.databases()).entries_memory();
+    bytes += used - std::min<size_t>(used, rule.bytes_max);
+  }
+  return bytes;
 }
 
 }  // namespace
@@ -53,7 +63,13 @@ void Evictions::make_room(Item& item, size_t used_before) {
     const size_t target = std::max<size_t>(memory_.limits().smallest(), used_before);
     evicted = evict(item, target, SIZE_MAX, keys_in_records(item.records()));
   }
-  if (memory_.used() <= std::max(most, used_before) || only_deletes_keys(item, state_)) return;
+  if (memory_.used() <= std::max(most, used_before)) return;
+  // Consumers need memory for their pending lists, or they could not relieve a change stream.
+  if (item.memory_class() == MemoryClass::kSlack &&
+      (memory_.used() <= most + excess_of_change_streams(state_) ||
+       only_deletes_keys(item, state_))) {
+    return;
+  }
   item.stop(kTooMuchDataError);
   for (; evicted > 0; --evicted) state_.counter().uncount_call(evict_command());
 }

@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/replica/execute/change_writer.h"
-
 namespace raftkv::server {
 
 namespace {
@@ -255,22 +253,27 @@ void Executor::expire_keys() {
   bytes_since_expiry_ = 0;
 }
 
-// The event of an expired key may carry its value. So with change streams, an item expires only as
-// many keys as fit into kExpiryEventBytes in the worst case. The turn may log that much, plus what
+// The event of an expired key may carry its value. So with change streams, an item expires keys in
+// small steps, until its events may take kExpiryEventBytes. The turn may log that much, plus what
 // its writes have logged, so that expiry keeps up.
 void Executor::expire_in_slices(size_t limit) {
   const ChangeRules& rules = state_.change_rules();
   size_t bytes_per_key = 0;
   for (size_t rule = 0; rule < rules.size(); ++rule)
     bytes_per_key += kEventKeyBytesMax + rules.at(rule).value_bytes_max;
-  const size_t slice = rules.empty() ? limit : kExpiryEventBytes / bytes_per_key + 1;
+  const size_t step = rules.empty() ? limit : kExpiryEventBytes / bytes_per_key + 1;
   const size_t bytes_end = 2 * bytes_since_expiry_ + kExpiryEventBytes;
-  size_t expired = 0;
+  bool more = true;
+  const auto expire = [&](Item& item) {
+    while (more && item.change_event_bytes_max() < kExpiryEventBytes) {
+      const size_t expired = item.expire(std::min(step, limit));
+      limit -= expired;
+      more = expired == step && limit != 0;
+    }
+  };
   do {
-    execute_without_client([&](Item& item) { expired = item.expire(std::min(slice, limit)); });
-    limit -= expired;
-  } while (expired == slice && limit != 0 && bytes_since_expiry_ < bytes_end &&
-           may_write_ignoring_back_pressure());
+    execute_without_client(expire);
+  } while (more && bytes_since_expiry_ < bytes_end && may_write_ignoring_back_pressure());
 }
 
 // When to begin a batch that only expires keys. UINT64_MAX: never, unless something changes.

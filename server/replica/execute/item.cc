@@ -65,6 +65,7 @@ void Item::begin(Requester* requester, const View& view) {
   used_data_ = saw_uncommitted_expiry_ = is_import_batch_ = timed_out_ = mandatory_ = false;
   published_bytes_ = dependency_ = 0;
   flush_.reset();
+  changes_.begin_item();
   error_.clear();
   reply_.clear();
   records_.clear();

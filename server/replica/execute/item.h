@@ -116,6 +116,7 @@ class Item {
 
   // True if writes since the last append_change_events() have affected a change stream.
   bool affects_change_streams() const { return !changes_.empty(); }
+  size_t change_event_bytes_max() const { return changes_.event_bytes_max(); }
   // Appends the events of those writes. Stops the item if a change stream refuses them. Returns
   // by how many bytes the streams have grown.
   size_t append_change_events();

@@ -24,16 +24,14 @@ size_t evictable_key_count(const Keyspace& keyspace, const EvictionPolicy& polic
 
 // A blocked change stream cannot drop events. If they took about as much memory as the evicted
 // keys, eviction would delete all keys and free nothing.
-bool outweighs_its_events(const StateMachine& state, uint32_t database, const data::Entry& entry) {
+bool outweighs_its_events(std::span<const ChangeRule* const> blocked, uint32_t database,
+                          const data::Entry& entry) {
   constexpr size_t kEventOverheadBytes = 64;
   const std::string_view key = data::key_of(entry);
+  const uint16_t slot = key_slot(key);
   size_t bytes = 0;
-  for (size_t index = 0; index < state.change_rules().size(); ++index) {
-    const ChangeRule& rule = state.change_rules().at(index);
-    if (rule.database == database && rule.reports(ChangeOp::kEvicted) && rule.matches(key) &&
-        is_blocked(rule, state.databases())) {
-      bytes += key.size() + kEventOverheadBytes;
-    }
+  for (const ChangeRule* rule : blocked) {
+    if (rule->matches(database, key, slot)) bytes += key.size() + kEventOverheadBytes;
   }
   return data::memory_of(entry) >= 2 * bytes;
 }
@@ -51,6 +49,8 @@ bool Evictor::has_candidates() const {
 }
 
 bool Evictor::is_evictable(uint32_t database, const data::Entry& entry) const {
+  if (!blocked_rules_.empty() && !outweighs_its_events(blocked_rules_, database, entry))
+    return false;
   if (state_.change_rules().is_stream({database, data::key_of(entry)})) return false;
   if (state_.shard().imports(data::key_of(entry))) return false;
   return state_.settings().eviction.policy.keys == Keys::kAll ||
@@ -146,8 +146,7 @@ std::optional<DatabaseKey> Evictor::take_best(data::TimeMs now,
     data::Clock clock = data::Clock::at(now);
     const data::Entry* entry = state_.databases().at(best.key.database).find(best.key.key, clock);
     if (entry != nullptr && is_evictable(best.key.database, *entry) &&
-        score_of(*entry, now) >= best.score &&
-        outweighs_its_events(state_, best.key.database, *entry)) {
+        score_of(*entry, now) >= best.score) {
       return std::move(best.key);
     }
   }
@@ -158,6 +157,12 @@ std::optional<DatabaseKey> Evictor::choose(data::TimeMs now, std::span<const Dat
   if (const EvictionPolicy& policy = state_.settings().eviction.policy; policy != pool_policy_) {
     pool_.clear();
     pool_policy_ = policy;
+  }
+  blocked_rules_.clear();
+  for (size_t index = 0; index < state_.change_rules().size(); ++index) {
+    const ChangeRule& rule = state_.change_rules().at(index);
+    if (rule.reports(ChangeOp::kEvicted) && is_blocked(rule, state_.databases()))
+      blocked_rules_.push_back(&rule);
   }
   for (int draws = 0; draws < kDrawsMax; ++draws) {
     if (!sample_keys(now)) break;

@@ -49,6 +49,7 @@ class Evictor {
   SplitMix random_;
   EvictionPolicy pool_policy_;   // by which the pool was scored
   std::vector<Candidate> pool_;  // the best of all draws; the highest score comes last
+  std::vector<const ChangeRule*> blocked_rules_;  // that report evictions; valid during choose()
 };
 
 }  // namespace raftkv::server

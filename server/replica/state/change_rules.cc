@@ -55,8 +55,13 @@ data::Stream stream_of(const ChangeRule& rule, const data::Databases& databases)
 }
 
 bool is_blocked(const ChangeRule& rule, const data::Databases& databases) {
-  return rule.keep && stream_of(rule, databases).entries_memory() > rule.bytes_max &&
-         measure_stream(rule, databases).refuses_writes();
+  if (!rule.keep) return false;
+  const data::Stream stream = stream_of(rule, databases);
+  const auto needs_oldest = [&stream](const auto& group) {
+    return count_acknowledged(stream, group.info) == 0;
+  };
+  return stream.entries_memory() > rule.bytes_max &&
+         std::ranges::any_of(stream.groups().all(), needs_oldest);
 }
 
 uint64_t count_acknowledged(const data::Stream& stream, const data::StreamGroups::Group& group) {
@@ -78,7 +83,9 @@ bool precedes_trimmed_events(const data::Stream& stream, const data::StreamGroup
 }
 
 size_t ChangeRules::index_of(const DatabaseKeyView& stream) const {
-  return static_cast<size_t>(std::ranges::find(records_, stream, &Record::key) - records_.begin());
+  const auto at = std::ranges::lower_bound(records_, stream, {}, &Record::key);
+  if (at == records_.end() || at->key() != stream) return size();
+  return static_cast<size_t>(at - records_.begin());
 }
 
 std::vector<ChangeRule> ChangeRules::within(const SlotSet& slots) const {

@@ -21,7 +21,7 @@ namespace raftkv::server {
 
 // The stream of a rule; an empty one if the key is not a stream. Valid until the key changes.
 data::Stream stream_of(const ChangeRule& rule, const data::Databases& databases);
-// True if the stream has KEEP, and its unacknowledged events exceed its limit.
+// True if the stream has KEEP, exceeds its limit, and cannot drop its oldest event.
 bool is_blocked(const ChangeRule& rule, const data::Databases& databases);
 // The number of entries before the first one that `group` has not acknowledged.
 uint64_t count_acknowledged(const data::Stream& stream, const data::StreamGroups::Group& group);

@@ -56,6 +56,7 @@ void CommandCounter::count_error(std::string_view reply) {
     it = stats_.errors.emplace(fits ? printable(code) : "OTHER", 0).first;
   }
   ++it->second;
+  if (code == "OOM" && !reply.starts_with("-OOM the change stream ")) ++stats_.memory_refusals;
 }
 
 }  // namespace raftkv::server

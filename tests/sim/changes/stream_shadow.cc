@@ -81,7 +81,7 @@ void StreamShadow::after_command(const State& state, server::Args args, uint32_t
     if (args[1] == "DEL") expected_marker_ = "end";
   }
   if (!is_active(state)) return;
-  client_trimmed_ |= command == "XGROUP";  // which repeats the gaps of earlier deletions
+  client_trimmed_ |= command == "XGROUP";  // which may give a gap for earlier deletions
   if (command == "FLUSHALL" || command == "FLUSHDB") {
     copy_.clear();
     expected_.clear();
@@ -202,7 +202,10 @@ void StreamShadow::check_place_in_item(const ChangeEvent& event) {
   // KEEP lets deletions pass, and also the `put` of a hash whose fields expire.
   const bool bounded =
       !rule_->keep || (event.field("op") == "put" && event.field("type") != "hash");
-  if (left_ == 0 && bounded)
+  // Evictions belong to the item of the write that has caused them.
+  const bool evicts = event.field("op") == "evicted";
+  entry_has_write_ |= !evicts;
+  if (left_ == 0 && bounded && !(evicts && entry_has_write_))
     require(bytes_ <= rule_->bytes_max + kPageSlackBytes, "an item was added beyond MAXBYTES");
   left_ = left;
   if (left == 0) end_item();
@@ -223,7 +226,7 @@ void StreamShadow::after_entry(const State& state) {
   const auto [head, size, first] = stream(state).extent();
   require(head.last_id.seq == events_.size(), "the stream does not end with its last event");
   newest_deleted_ = size == 0 ? head.last_id.seq : std::max(first.seq - 1, head.max_deleted_id.seq);
-  client_trimmed_ = false;
+  client_trimmed_ = entry_has_write_ = false;
   if (!rule_) return;
   totals_.moved_rules += std::exchange(owner_, &state) != &state;
   compare_all_keys(state);

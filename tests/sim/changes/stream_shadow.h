@@ -99,10 +99,11 @@ class StreamShadow {
   const State* owner_ = nullptr;
   std::map<std::string, Image, std::less<>> copy_;
   std::map<std::string, Expected> expected_;
-  std::string expected_marker_;  // "start", "end", "flush", or empty
-  uint64_t left_ = 0;            // of the last event
-  size_t bytes_ = 0;             // of the stream, before the present record
-  bool client_trimmed_ = false;  // in the present entry
+  std::string expected_marker_;   // "start", "end", "flush", or empty
+  uint64_t left_ = 0;             // of the last event
+  size_t bytes_ = 0;              // of the stream, before the present record
+  bool entry_has_write_ = false;  // an event other than `evicted`
+  bool client_trimmed_ = false;   // in the present entry
   std::vector<ChangeEvent> events_;
   uint64_t newest_deleted_ = 0;
 };

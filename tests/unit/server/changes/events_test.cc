@@ -133,6 +133,14 @@ TEST_F(Changes, ExpiredFieldsChangeTheirHash) {
               ElementsAre("2 op put key h left 0 type hash f:b 2", "3 op del key h left 0"));
 }
 
+TEST_F(Changes, FieldsThatExpireTogetherGiveOneEvent) {
+  run({"HSET h stays v"});
+  for (int i = 0; i < 500; ++i) run({fmt::format("HSETEX h PX 50 FIELDS 1 f{} v", i)});
+  watch("VALUES 64kb");
+  pass_ms(100);
+  EXPECT_THAT(events(), ElementsAre("2 op put key h left 0 type hash f:stays v"));
+}
+
 TEST_F(Changes, ALongKeyIsCut) {
   watch("ONLY del");
   const std::string key(4096, 'k');
@@ -181,7 +189,26 @@ TEST_F(Changes, AClientCannotSilentlyDeleteTheEventsOfAGroup) {
   EXPECT_THAT(events(4),
               ElementsAre("5 op gap group behind through 1", "6 op gap group behind through 3"));
   expect_refused(fmt::format("XDEL changes {}-6", node.now_ms()), "a 'gap' event");
-  expect_refused("XTRIM changes MAXLEN 0 DELREF", "DELREF cannot be used");
+  for (const char* call :
+       {"XTRIM changes MAXLEN 0", "XDELEX changes IDS 1 1", "XACKDEL changes ahead IDS 1 1"})
+    expect_refused(fmt::format("{} DELREF", call), "DELREF cannot be used");
+  expect_refused("XCFGSET changes IDMP-MAXSIZE 5", "is a change stream");
+}
+
+TEST_F(Changes, AGroupMayHaveTheNameOfAnOption) {
+  watch();
+  run({"SET k v", "XGROUP CREATE changes delref 0", "XREADGROUP GROUP delref c STREAMS changes >"});
+  EXPECT_EQ(client.call(fmt::format("XACK changes delref {}-1", node.now_ms())), ":1\r\n");
+  EXPECT_EQ(client.call(fmt::format("XACKDEL changes delref IDS 1 {}-2", node.now_ms())),
+            "*1\r\n:1\r\n");
+}
+
+TEST_F(Changes, WithFourKibibytesForEachStalledGroupMostEventsAreNotGaps) {
+  watch("MAXBYTES 256kb");
+  for (int i = 0; i < 64; ++i) run({fmt::format("XGROUP CREATE changes stalled-group-{} 0", i)});
+  write(15'000);
+  ASSERT_GT(status().dropped, status().events);
+  EXPECT_THAT(events(), Contains(HasSubstr(" op gap ")).Times(testing::Lt(status().events / 4)));
 }
 
 TEST_F(Changes, AGroupThatStartsAtATrimmedEventGetsAGap) {
@@ -193,6 +220,31 @@ TEST_F(Changes, AGroupThatStartsAtATrimmedEventGetsAGap) {
        "XGROUP SETID changes oldest " + first});
   EXPECT_THAT(events(4),
               ElementsAre("5 op gap group late through 3", "6 op gap group oldest through 3"));
+}
+
+TEST_F(Changes, AGroupGetsItsGapEvenIfTheSameTransactionReadsPastTheLoss) {
+  watch();
+  write(3);
+  run({"MULTI", "XGROUP CREATE changes first 0", "XTRIM changes MAXLEN 1",
+       "XREADGROUP GROUP first c STREAMS changes >",
+       fmt::format("XGROUP CREATE changes second {}-1", node.now_ms()),
+       "XREADGROUP GROUP second c STREAMS changes >", "EXEC"});
+  EXPECT_THAT(events(4),
+              ElementsAre("5 op gap group first through 3", "6 op gap group second through 3"));
+  run({"MULTI", "XTRIM changes MAXLEN 0", "FLUSHALL", "EXEC"});
+  EXPECT_THAT(events(0), ElementsAre("7 op flush left 0"));
+}
+
+TEST_F(Changes, PositioningOneGroupDoesNotRepeatTheGapOfAnother) {
+  watch();
+  run({"XGROUP CREATE changes stalled $", "SET k v", "XTRIM changes MAXLEN 0",
+       "XGROUP CREATE changes other $", "XGROUP SETID changes other 0"});
+  EXPECT_THAT(events(), ElementsAre("3 op gap group stalled through 2"));
+}
+
+TEST_F(Changes, MigrateRefusesTheStreamBeforeItSendsAnything) {
+  watch();
+  expect_refused("MIGRATE localhost 1 changes 0 1000", "is a change stream");
 }
 
 TEST_F(Changes, AWriteWithAPastExpireTimeIsADeletion) {
@@ -209,7 +261,7 @@ TEST_F(Changes, OneLargeEventCanBlockAStreamWhoseValuesAreThenNotRepeated) {
   EXPECT_TRUE(status().refuses_writes());
   EXPECT_GT(status().backlog_ratio(), 1);
   expect_refused("SET k v", "is full");
-  EXPECT_EQ(node.replica().stats().change_stream_refusals, node.replica().stats().errors.at("OOM"));
+  EXPECT_EQ(node.replica().stats().memory_refusals, 0U);
   pass_ms(100);
   EXPECT_THAT(events(103), ElementsAre("104 op put key h left 0 type hash omitted 1"));
   EXPECT_EQ(client.call("XTRIM changes MAXLEN 2"), ":1\r\n");
@@ -334,6 +386,13 @@ TEST_F(ChangesWithLimits, AllStreamsTogetherGetAQuarterOfTheMemory) {
   watch("MAXBYTES 100000");
 }
 
+TEST_F(Changes, ALongKeyIsNotCopiedForEachRule) {
+  node.replica().memory().limits().set_own(20'000'000);
+  for (int i = 0; i < 128; ++i) run({fmt::format("RAFT.CHANGES SET s{} MAXBYTES 16kb", i)});
+  EXPECT_EQ(client.call("EVAL return(redis.call('INCR',string.rep('k',2e6))) 0"), ":1\r\n");
+  EXPECT_EQ(status().last_number, 2U);
+}
+
 TEST_F(ChangesWithLimits, EventsCountTowardsTheSizeOfAnEntry) {
   watch("MAXBYTES 60000 VALUES 64kb");
   expect_refused("SET k " + std::string(5000, 'v'),
@@ -359,6 +418,59 @@ TEST_F(ChangesWithLimits, EvictionDoesNotTradeAllSmallKeysForTheirEvents) {
   EXPECT_GT(std::ssize(node.replica().state().databases()), keys - 500);
 }
 
+TEST_F(ChangesWithLimits, ABlockedStreamDoesNotPreventTheEvictionOfOtherKeys) {
+  write(6000);
+  watch("PREFIX k MAXBYTES 4096 KEEP");
+  run({"XGROUP CREATE changes g 0", "CONFIG SET maxmemory-policy allkeys-lru"});
+  ASSERT_LT(write(1000), 1000);
+  for (int i = 0; i < 300; ++i)
+    ASSERT_EQ(client.call(fmt::format("SETRANGE page{} 9999 x", i)), ":10000\r\n") << i;
+}
+
+TEST_F(ChangesWithLimits, EvictionDoesNotTrimTheEventsOfTheWriteThatCausedIt) {
+  run({"CONFIG SET maxmemory-policy allkeys-random"});
+  watch("MAXBYTES 4096 VALUES 8kb");
+  write(1000, std::string(500, 'v'));
+  const uint64_t last = status().last_number;
+  run({"SETRANGE large 5000 x"});
+  EXPECT_THAT(events(last), testing::AllOf(Contains(HasSubstr("op put key large")),
+                                           Contains(HasSubstr("op evicted"))));
+}
+
+TEST_F(Changes, ConsumersCanDrainAStreamThatExceedsMaxmemoryAndWritesThenResume) {
+  write(500, std::string(60'000, 'v') + " PX 50");
+  watch("MAXBYTES 64kb VALUES 64kb KEEP");
+  run({"XGROUP CREATE changes g 0"});
+  pass_ms(2000);
+  node.replica().memory().limits().set_own(1'000'000);
+  expect_refused("SET k v", "OOM");
+  ASSERT_EQ(status().backlog, 501U);
+  for (int i = 0; i < 501; ++i) {
+    const std::string reply = client.call("XREADGROUP GROUP g c COUNT 1 STREAMS changes >");
+    ASSERT_THAT(reply, StartsWith("*1"));
+    const size_t id = reply.rfind('\n', reply.find('-')) + 1;
+    ASSERT_EQ(client.call("XACK changes g " + reply.substr(id, reply.find('\r', id) - id)),
+              ":1\r\n");
+  }
+  EXPECT_LE(status().bytes, 65'536U);
+  EXPECT_EQ(client.call("SET k v"), kOk);
+  EXPECT_EQ(status().dropped, 0U);
+}
+
+TEST_F(Changes, AStreamShrinksAsSoonAsKeepNoLongerProtectsItsEvents) {
+  for (const char* relief :
+       {"XREADGROUP GROUP g c NOACK STREAMS changes >", "XGROUP SETID changes g $",
+        "XGROUP DESTROY changes g", "RAFT.CHANGES SET changes MAXBYTES 4kb"}) {
+    watch("KEEP");
+    run({"XGROUP CREATE changes g $"});
+    write(1000);
+    watch("KEEP MAXBYTES 4kb");
+    ASSERT_GE(status().events, 1000U);
+    run({relief});
+    EXPECT_LT(status().events, 200U) << relief;
+  }
+}
+
 TEST_F(Changes, NeitherEventsNorAShrinkingTableMakeADeletionFailForLackOfMemory) {
   write(200);
   for (int i = 0; i < 200; ++i) run({"RPUSH list v"});
@@ -366,6 +478,7 @@ TEST_F(Changes, NeitherEventsNorAShrinkingTableMakeADeletionFailForLackOfMemory)
   run({"SETRANGE large 20000000 x"});
   node.replica().memory().limits().set_own(1000);
   expect_refused("SET k v", "OOM");
+  EXPECT_EQ(node.replica().stats().memory_refusals, 1U);
   for (int i = 0; i < 200; ++i) ASSERT_EQ(client.call(fmt::format("DEL k{}", i)), ":1\r\n");
   for (int i = 0; i < 200; ++i) ASSERT_EQ(client.call("LPOP list"), bulk("v"));
 }

@@ -45,6 +45,19 @@ TEST_F(MovingChanges, AHandoffFailsIfARuleHasChangedOrWouldBeSplit) {
   EXPECT_TRUE(s.serves_b());
 }
 
+// If the source is lost during a move, the target may take over whatever it has copied.
+TEST_F(MovingChanges, AnIncompleteCopyOfTheStreamIsReplaced) {
+  watch();
+  Move moving(*this, s, t);
+  moving.copy();
+  ASSERT_EQ(moving.apply("*3\r\n" + bulk("SET") + bulk("{b}") + bulk("incomplete")), kOk);
+  moving.copy("final");
+  ASSERT_EQ(moving.hand_off(), kOk);
+  run_ms(600);
+  EXPECT_EQ(ask(t, "SET {b}1 v"), kOk);
+  EXPECT_THAT(events_of(t.node, 0, "{b}"), ElementsAre(StartsWith("1 op put key {b}1")));
+}
+
 TEST_F(MovingChanges, AnAbortedImportLeavesNoRule) {
   watch();
   const Move moving(*this, s, t);

@@ -1,6 +1,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "base/parse_number.h"
 #include "server/command/core/local_text.h"
 #include "tests/support/run_local.h"
 

@@ -44,6 +44,7 @@ TEST(Findings, AConsumerGroupThatFallsBehindIsReported) {
   cluster.change_streams = {{.rule = {.stream = "s", .bytes_max = 1000},
                              .bytes = 1001,
                              .events = 100,
+                             .groups = 1,
                              .slowest_group = "g",
                              .backlog = 80,
                              .backlog_bytes = 799}};
@@ -53,11 +54,15 @@ TEST(Findings, AConsumerGroupThatFallsBehindIsReported) {
   EXPECT_THAT(first(cluster).what, HasSubstr("'g' is 80 events behind on the change stream 's'"));
   stream.backlog_bytes = 1001;
   stream.rule.keep = true;
-  EXPECT_THAT(first(cluster).what, HasSubstr("writes to its keys are refused"));
+  EXPECT_THAT(first(cluster).what, HasSubstr("writes to matching keys are refused"));
+  EXPECT_EQ(first(cluster).severity, Severity::kError);
   stream.backlog_bytes = 0;
   stream.dropped = 7;
   stream.dropped_age_s = 3599;
   EXPECT_THAT(first(cluster).what, HasSubstr("has dropped 7 unacknowledged events"));
+  stream.groups = 0;
+  EXPECT_THAT(first(cluster).what, StartsWith("All is well"));
+  stream.groups = 1;
   stream.dropped_age_s = 3600;
   EXPECT_THAT(first(cluster).what, StartsWith("All is well"));
 }

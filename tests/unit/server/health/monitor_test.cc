@@ -254,7 +254,7 @@ TEST_F(MonitorTest, ReportsThatWritesAreHeldBackOrRefused) {
   pass(kSecond);
   EXPECT_FALSE(monitor.own().pauses_writes || monitor.own().lacks_memory);
   host.pause_field.hold_writes(host.monotonic_us_field + 5 * kSecond);
-  host.stats_field.errors["OOM"] = 1;
+  host.stats_field.memory_refusals = 1;
   pass(kSecond);
   EXPECT_TRUE(monitor.own().pauses_writes && monitor.own().lacks_memory);
   for (int i = 0; i < 10; ++i) pass(kSecond);
