@@ -22,9 +22,7 @@ std::string part_stream_name(const ChangeRule& whole, uint64_t tag) {
 ChangeRule make_part(const RuleMap& map, const ChangeRule& whole, SlotRange slots) {
   ChangeRule part = whole;
   part.slots = slots;
-  const auto has_same_stream = [&part](const ChangeRule& rule) {
-    return rule.database == part.database && rule.stream == part.stream;
-  };
+  const auto has_same_stream = [&part](const ChangeRule& rule) { return rule.has_stream_of(part); };
   for (uint64_t tag = 0;; ++tag) {
     part.stream = part_stream_name(whole, tag);
     if (slots.contains(key_slot(part.stream)) && std::ranges::none_of(map.rules, has_same_stream))
@@ -34,13 +32,21 @@ ChangeRule make_part(const RuleMap& map, const ChangeRule& whole, SlotRange slot
 
 }  // namespace
 
+Result<> check_supports_rules(const ShardReport& shard) {
+  if (shard.cluster_version >= kChangeStreamsVersion) return {};
+  return shard.error(
+      "does not support change streams yet; upgrade all nodes to RaftKV 1.1 or later, then run "
+      "'raftkv-cli upgrade finish'");
+}
+
 Result<RuleMap> read_rule_map(ClusterAdmin& cluster) {
   RuleMap map;
   SlotSet owned;
   size_t claims = 0;
   for (const auto& [number, listed] : cluster.shards()) {
     const ShardAdmin* const shard = RAFTKV_TRY(cluster.serving(number));
-    const SlotSet& slots = map.shards.emplace_back(shard->record().owned());
+    RAFTKV_TRY(check_supports_rules(shard->report()));
+    const SlotSet slots = map.shards.emplace_back(shard->report()).record.owned();
     owned = owned | slots;
     claims += slots.size();
     std::ranges::copy(shard->report().change_rules, std::back_inserter(map.rules));
@@ -71,7 +77,12 @@ Result<std::vector<ChangeRule>> plan_parts(const RuleMap& map, const ChangeRule&
         "the same hash tag need only one stream, whose name has that tag");
   }
   const std::vector<ChangeRule> existing = find_parts(map, whole);
-  std::vector<ChangeRule> parts = existing;
+  std::vector<ChangeRule> parts;
+  for (const ChangeRule& old : existing) {
+    ChangeRule& part = parts.emplace_back(whole);
+    part.stream = old.stream;
+    part.slots = old.slots;
+  }
   const auto boundary = [count](size_t i) { return static_cast<uint16_t>(kSlotCount * i / count); };
   for (size_t i = 0; i < count; ++i) {
     const SlotRange share{boundary(i), static_cast<uint16_t>(boundary(i + 1) - 1)};
@@ -85,10 +96,16 @@ Result<std::vector<ChangeRule>> plan_parts(const RuleMap& map, const ChangeRule&
           "parts, or create the new parts under another name",
           count, printable_key(part.stream), SlotSet(part.slots).text()));
     }
-    for (const SlotSet& owned : map.shards) {
-      for (const SlotRange slots : (uncovered & owned).ranges())
+    for (const ShardReport& shard : map.shards) {
+      for (const SlotRange slots : (uncovered & shard.record.owned()).ranges())
         parts.push_back(make_part(map, whole, slots));
     }
+  }
+  for (const ShardReport& shard : map.shards) {
+    const auto added = RAFTKV_TRY(rules_moving_with(parts, shard.record.owned()));
+    const auto fits =
+        check_rule_limits(shard.change_rules, added, static_cast<uint64_t>(shard.maxmemory));
+    if (!fits) return shard.error("has no room for its parts: " + fits.error().text);
   }
   sort_by_first_slot(parts);
   return parts;

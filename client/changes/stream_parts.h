@@ -12,10 +12,12 @@
 namespace raftkv::client {
 
 struct RuleMap {
-  std::vector<SlotSet> shards;    // the slots of each
+  std::vector<ShardReport> shards;
   std::vector<ChangeRule> rules;  // of all shards, ordered by their first slot
 };
 
+// Fails unless the cluster version of the shard has change streams.
+Result<> check_supports_rules(const ShardReport& shard);
 // Fails unless the shards account for each slot exactly once, because a rule could be overlooked.
 Result<RuleMap> read_rule_map(ClusterAdmin& cluster);
 
@@ -23,7 +25,8 @@ Result<RuleMap> read_rule_map(ClusterAdmin& cluster);
 std::vector<ChangeRule> find_parts(const RuleMap& map, const ChangeRule& whole);
 
 // The existing parts, and new ones for all other slots, in slot order. New parts end where one of
-// `count` equal ranges ends, and at the boundaries between shards.
+// `count` equal ranges ends, and at the boundaries between shards. All have the options of `whole`.
+// Fails if a shard has no room for its parts.
 Result<std::vector<ChangeRule>> plan_parts(const RuleMap& map, const ChangeRule& whole,
                                            size_t count);
 

@@ -8,7 +8,6 @@
 #include <vector>
 
 #include "base/plural.h"
-#include "base/shard/change_rule.h"
 #include "client/import/import_writer.h"
 #include "client/transfer/skipped_data.h"
 #include "storage/archive/shard_files.h"
@@ -74,6 +73,10 @@ ImportOutcome write_files(const std::vector<ImportFile>& files, const ImportPlan
         libraries.emplace_back(reader.value());
       whole = item == Item::kEnd;
       if (item != Item::kKey || !file.slots.contains(key_slot(reader.key()))) return true;
+      const auto is_this_key = [&reader](const ChangeRule& rule) {
+        return rule.database == reader.database() && rule.stream == reader.key();
+      };
+      if (file.has_change_rules && std::ranges::any_of(plan.active_rules, is_this_key)) return true;
       return writer.import_one_key(current_rdb_key(reader));
     });
     if (!read) whole = writer.fail(read.error().text, false);

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/error.h"
+#include "base/shard/change_rule.h"
 #include "base/shard/slots.h"
 #include "client/admin/cluster_probe.h"
 #include "client/cluster_client.h"
@@ -22,7 +23,8 @@ struct ImportPlan {
   // Only reads. The outcome is that of an import without `replace`, so `existing` counts the keys
   // that `replace` would overwrite.
   bool dry_run = false;
-  bool skip_unsupported = false;  // leave out data that RaftKV can't hold
+  bool skip_unsupported = false;           // leave out data that RaftKV can't hold
+  std::vector<ChangeRule> active_rules{};  // of the cluster; their streams are left out
   // The import fails if nothing succeeds for this long. It must be longer than a failover.
   std::chrono::milliseconds stall_timeout{30'000};
 };

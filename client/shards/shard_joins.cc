@@ -109,15 +109,18 @@ Result<> check_empty(const ShardAdmin& group) {
 }
 
 Result<> check_slots_divisible(const ShardAdmin& group) {
-  const std::vector<ChangeRule>& rules = group.report().change_rules;
-  const auto whole = std::ranges::find(rules, ChangeRule::kAllSlots, &ChangeRule::slots);
-  if (whole == rules.end()) return {};
-  return group.error(fmt::format(
-      "cannot share its slots, because the change stream {} in database {} covers all of them. "
-      "Replace the stream with parts: run 'raftkv-cli changes create' with the same options and "
-      "--parts 16, delete the old rule with 'raftkv-cli changes delete', and switch each reader to "
-      "the parts when it reaches the 'end' event. After that, run 'raftkv-cli shards add'",
-      printable_key(whole->stream), whole->database));
+  std::string streams;
+  for (const ChangeRule& rule : group.report().change_rules) {
+    if (rule.slots != ChangeRule::kAllSlots) continue;
+    streams += fmt::format("{}{} in database {}", streams.empty() ? "" : ", ",
+                           printable_key(rule.stream), rule.database);
+  }
+  if (streams.empty()) return {};
+  return group.error(
+      fmt::format("has change streams that cover all slots, so its slots cannot be distributed: "
+                  "{}. Replace each stream with parts ('raftkv-cli changes create --parts'), as "
+                  "described under \"Shards\" in docs/using/change-streams.md",
+                  streams));
 }
 
 // --- joining -------------------------------------------------------------------------------------

@@ -1,8 +1,10 @@
 // changes create, changes list, changes delete, changes follow.
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "base/parse_number.h"
 #include "base/printable_key.h"
 #include "client/admin/fastest_first.h"
 #include "client/admin/known_error.h"
@@ -76,12 +78,14 @@ class ChangeStreamCommand : public CliCommand {
 // Sends one RAFT.CHANGES command for each of some rules, and prints the names of their streams.
 class ChangeRulesCommand : public ChangeStreamCommand {
  protected:
-  virtual Result<std::vector<ChangeRule>> select_rules() const = 0;
+  virtual Result<std::vector<ChangeRule>> select_rules(const RuleMap& map) const = 0;
   virtual std::vector<std::string> command_for(const ChangeRule& rule) const = 0;
 
  private:
   int run_on_stream(const Console& console, const CommonFlags& common) final {
-    const auto rules = select_rules();
+    const auto map = read_rules();
+    if (!map) return report_error(console, common, map.error().text);
+    const auto rules = select_rules(*map);
     if (!rules) return report_error(console, common, rules.error().text);
     ClusterClient client(nodes_, options_);
     std::vector<std::string> done;
@@ -121,28 +125,64 @@ class ChangesCreateCommand : public ChangeRulesCommand {
                  "divide the slots into this many equal ranges, and create a stream named "
                  "NAME:{number} for each. A range that spans shards is divided further. Existing "
                  "parts keep their names and ranges");
+    flags.toggle("replace", &replace_,
+                 "allow changing which events an existing stream reports or keeps");
   }
 
  private:
-  Result<std::vector<ChangeRule>> select_rules() const override {
-    if (parts_ == 0) return std::vector{rule_};
-    const RuleMap map = RAFTKV_TRY(read_rules());
-    return plan_parts(map, rule_, static_cast<size_t>(parts_));
+  Result<std::vector<ChangeRule>> select_rules(const RuleMap& map) const override {
+    const ChangeRule whole = RAFTKV_TRY(parse_options());
+    auto rules = RAFTKV_TRY(parts_ == 0 ? Result<std::vector<ChangeRule>>(std::vector{whole})
+                                        : plan_parts(map, whole, static_cast<size_t>(parts_)));
+    for (ChangeRule& rule : rules) {
+      const auto old = std::ranges::find_if(
+          map.rules, [&rule](const ChangeRule& one) { return one.has_stream_of(rule); });
+      if (old == map.rules.end()) continue;
+      // A part must not grow into the ranges of the other parts.
+      if (slots_of_prefix(old->prefix) == rule.slots) rule.slots = old->slots;
+      if (replace_ || (rule.gives_events_of(*old) && (rule.keep || !old->keep))) continue;
+      return std::unexpected(fmt::format(
+          "the change stream {} already exists with different options. Repeat the options that "
+          "'raftkv-cli changes list' shows, or use --replace to change them",
+          printable_key(rule.stream)));
+    }
+    return rules;
+  }
+
+  Result<ChangeRule> parse_options() const {
+    const auto ops = parse_change_ops(only_);
+    const auto values = parse_bytes(values_);
+    const auto bytes = parse_bytes(max_bytes_);
+    if (!ops)
+      return std::unexpected(
+          "--only must be a comma-separated list of put, del, expired and evicted");
+    if (!values || !bytes)
+      return std::unexpected("--values and --max_bytes must be sizes, such as 4096 or 64KiB");
+    if (rule_.prefix.ends_with('*')) {
+      return std::unexpected(
+          "--prefix is not a pattern; omit the '*'. To match a literal '*', use RAFT.CHANGES SET");
+    }
+    ChangeRule rule = rule_;
+    rule.ops = *ops;
+    rule.value_bytes_max = *values;
+    rule.bytes_max = *bytes;
+    rule.slots = slots_of_prefix(rule.prefix);
+    return rule;
   }
 
   std::vector<std::string> command_for(const ChangeRule& rule) const override {
     std::vector<std::string> args = {"RAFT.CHANGES", "SET", rule.stream, "PREFIX", rule_.prefix};
     args.insert(args.end(), {"ONLY", only_, "VALUES", values_, "MAXBYTES", max_bytes_});
     if (rule_.keep) args.emplace_back("KEEP");
-    if (parts_ != 0) args.insert(args.end(), {"SLOTS", SlotSet(rule.slots).text()});
+    args.insert(args.end(), {"SLOTS", SlotSet(rule.slots).text()});
     return args;
   }
 
-  // The server parses these three.
   std::string only_ = "put,del,expired,evicted";
   std::string values_ = "0";
   std::string max_bytes_ = fmt::format("{}MiB", rule_.bytes_max >> 20);
   int64_t parts_ = 0;
+  bool replace_ = false;
 };
 
 class ChangesDeleteCommand : public ChangeRulesCommand {
@@ -154,15 +194,14 @@ class ChangesDeleteCommand : public ChangeRulesCommand {
   }
 
  private:
-  Result<std::vector<ChangeRule>> select_rules() const override {
-    const RuleMap map = RAFTKV_TRY(read_rules());
+  Result<std::vector<ChangeRule>> select_rules(const RuleMap& map) const override {
     if (all_parts_) {
       if (auto parts = find_parts(map, rule_); !parts.empty()) return parts;
       return std::unexpected(fmt::format("{} has no parts in database {}",
                                          printable_key(rule_.stream), rule_.database));
     }
     for (const ChangeRule& rule : map.rules) {
-      if (rule.database == rule_.database && rule.stream == rule_.stream) return std::vector{rule};
+      if (rule.has_stream_of(rule_)) return std::vector{rule};
     }
     return std::unexpected(no_such_stream("Use --all_parts to delete them"));
   }
@@ -195,6 +234,7 @@ class ChangesListCommand : public CliCommand {
  private:
   Result<> add_streams(ClusterAdmin& cluster, uint32_t number) {
     ShardAdmin* const shard = RAFTKV_TRY(cluster.serving(number));
+    RAFTKV_TRY(check_supports_rules(shard->report()));
     const Reply list = RAFTKV_TRY(shard->call({"RAFT.CHANGES", "LIST"}));
     for (const Reply& stream : list.elements) {
       nlohmann::json& object = objects_.emplace_back();
@@ -299,12 +339,12 @@ CliCommandSpecs changes_commands() {
       {"changes create", "create a change stream, or replace its options",
        "The leader appends an event to the stream for each change to a matching key. A sharded\n"
        "cluster requires --parts, unless the name and the prefix have the same hash tag. Prints\n"
-       "the name of each stream. It is safe to run the command again, but any option that you\n"
-       "omit is reset to its default.",
+       "the name of each stream. It is safe to run the command again, even with a different\n"
+       "--max_bytes. Any option that you omit takes its default value.",
        make_command<ChangesCreateCommand>},
       {"changes list", "show the change streams and their backlogs",
-       "The backlog is the number of events by which the slowest consumer group is behind. Use\n"
-       "--json to see all options. Exits with code 1 if any shard could not be queried.",
+       "The backlog is the number of events by which the slowest consumer group is behind.\n"
+       "Exits with code 1 if any shard could not be queried.",
        make_command<ChangesListCommand>},
       {"changes delete", "delete the rule of a change stream",
        "The stream receives an 'end' event and becomes an ordinary stream. Remove it with DEL\n"

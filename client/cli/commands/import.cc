@@ -5,6 +5,7 @@
 
 #include "base/plural.h"
 #include "client/admin/fastest_first.h"
+#include "client/changes/stream_parts.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/output/json_text.h"
 #include "client/import/import.h"
@@ -52,7 +53,7 @@ class ImportCommand : public CliCommand {
   }
 
  private:
-  int from_files(const Console& console, const CommonFlags& common) const {
+  int from_files(const Console& console, const CommonFlags& common) {
     const bool json = common.json;
     const auto check = check_import(files_);
     if (!check) return refuse(console, json, check.error().text);
@@ -64,13 +65,7 @@ class ImportCommand : public CliCommand {
             "into Redis, run SAVE, and import the resulting dump.rdb\n",
             file.path));
       }
-      if (file.has_change_rules) {
-        console.err(fmt::format(
-            "raftkv-cli import: warning: {} contains change streams. They are imported as ordinary "
-            "streams, without their rules. To resume them, run 'raftkv-cli changes create' with "
-            "the same names after the import\n",
-            file.path));
-      }
+      if (file.has_change_rules) spare_change_streams(console, file);
       if (file.unsupported.empty()) continue;
       if (!plan_.skip_unsupported) {
         return refuse(console, json,
@@ -95,6 +90,17 @@ class ImportCommand : public CliCommand {
       return report_outcome(console, json, outcome, "It is safe to run the import again.");
     return outcome.error.empty() ? preview(console, json, outcome)
                                  : refuse(console, json, outcome.error);
+  }
+
+  // If the rules cannot be read, the cluster itself refuses to overwrite its streams.
+  void spare_change_streams(const Console& console, const ImportFile& file) {
+    if (auto cluster = ClusterAdmin::open(plan_.nodes, plan_.client.command_timeout))
+      plan_.active_rules = read_rule_map(*cluster).value_or(RuleMap()).rules;
+    console.err(fmt::format(
+        "raftkv-cli import: warning: {} contains change streams. Those that are active in the "
+        "cluster are skipped. Any others are imported without their rules; to resume them, run "
+        "'raftkv-cli changes create' with the same names after the import\n",
+        file.path));
   }
 
   int preview(const Console& console, bool json, const ImportOutcome& outcome) const {

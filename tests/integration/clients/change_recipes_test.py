@@ -52,7 +52,8 @@ class Recipes(ClusterTestCase):
     def setUp(self):
         super().setUp()
         logging.disable(logging.WARNING)
-        self.options = dict(host=HOST, port=self.cluster.followers()[0].single_port, decode_responses=True, socket_timeout=5 * TIME_FACTOR)
+        self.options = dict(host=HOST, port=self.cluster.followers()[0].single_port, socket_timeout=5 * TIME_FACTOR)
+        self.options.update(decode_responses=True, encoding_errors="backslashreplace")
         self.client = self.enterContext(redis.Redis(**self.options))
         self.home = Path(tempfile.mkdtemp(dir=self.cluster.home))
         (self.home / "reports").touch()
@@ -146,6 +147,7 @@ class Recipes(ClusterTestCase):
             "a jump": ([("DEL", "order:2"), ("SET", "order:3", "c"), ("XTRIM", stream, "MAXLEN", 1)], {"order:3": "c"}),
             "an emptied stream": ([("SET", "order:3", "d"), ("XTRIM", stream, "MAXLEN", 0)], {"order:3": "d"}),
             "a changed rule": ([(*RULES[stream], "ONLY", "del"), ("SET", "order:3", "e"), RULES[stream]], {"order:3": "e"}),
+            "invalid UTF-8": ([("SET", "order:3", b"\xff")], {"order:3": r"\xff"}),
             "a cut name": ([("DEL", "order:3"), ("SET", long_name, "f"), ("HSET", "order:4", "a", "b")], {long_name: "f"}),
         }
         for case, (commands, expected) in cases.items():
@@ -156,11 +158,12 @@ class Recipes(ClusterTestCase):
                 copier = self.start_copy()
                 self.await_copy(expected)
 
-    def test_a_watcher_fails_when_its_rule_is_deleted(self):
+    def test_readers_fail_when_their_rule_is_deleted(self):
         watcher = recipes.watch(self.client, "changes:config", "config:")
         next(watcher)
         self.call("RAFT.CHANGES", "DEL", "changes:config")
         self.assertRaisesRegex(RuntimeError, "was deleted", next, watcher)
+        self.assertRaisesRegex(RuntimeError, "was deleted", recipes.consume, self.client, "changes:config", "g", "w", self.fail, lambda: None)
 
     def test_a_watcher_sees_every_configuration_and_no_mixture(self):
         keys = [f"config:{number}" for number in range(10)]

@@ -5,11 +5,14 @@ import os
 import unittest
 from unittest import mock
 
+from redis import RedisCluster
+
 from tests.harness.archiver import offline, online
 from tests.harness.background_cli import BackgroundCli
 from tests.harness.beside_redis import start_redis
 from tests.harness.cluster import HOST, ONE_LEADER, TIME_FACTOR, Cluster, main, until
 from tests.harness.external_replica import pairs
+from tests.harness.pages import blocks_of
 from tests.harness.wire import Connection
 from tests.integration.shards.monitoring_test import fetch, status
 
@@ -57,7 +60,10 @@ class OneNode(ChangesTestCase):
         options = [[one[name] for name in ("db", "prefix", "only", "values", "maxbytes", "keep")] for one in streams_of(self.cluster).values()]
         self.assertEqual(options, [[0, "order:", "put,del,expired,evicted", 1024, 16 << 20, 0], [3, "", "del,expired", 0, 1 << 20, 1]])
         self.assertRegex(self.changes("list"), r"^stream +db +prefix .*\nchanges +0 +order: +put\S+ +1024 +1 +0-16383 .*\ngone +3 ")
-        self.assert_fails("ONLY must be", "changes", "create", "other", "--only=set")
+        self.assert_fails("--only must be", "changes", "create", "other", "--only=set")
+        self.assert_fails("not a pattern", "changes", "create", "other", "--prefix=order:*")
+        for omission in (["changes", "--max_bytes=1MiB"], ["gone", "--db=3", "--only=del,expired"]):
+            self.assert_fails("use --replace", "changes", "create", *omission)
         self.assert_fails("could not select database 99: ERR DB index", "changes", "create", "other", "--db=99")
         for verb in ("delete", "follow"):
             self.assert_fails("database 0 has no change stream 'gone'", "changes", verb, "gone")
@@ -105,7 +111,7 @@ class OneNode(ChangesTestCase):
             return [one["what"] for report in reports for one in report["findings"] if one["rule"] == "change-stream"]
 
         backlog = 'raftkv_change_stream_backlog_events{stream="changes",db="db0"} %d\n'
-        self.changes("create", "changes", "--values=1KiB", "--max_bytes=16KiB", "--keep_unacknowledged")
+        self.changes("create", "changes", "--values=1KiB", "--max_bytes=16KiB", "--keep_unacknowledged", "--replace")
         self.cluster.call("XGROUP", "CREATE", "changes", "billing", 0)
         until(lambda: self.node.call("SET", "order:1", "v" * 1000).startswith("OOM"), 10, "the stream is full", pause=0)
         ids = [event["id"] for event in events_of(self.cluster)]
@@ -153,6 +159,30 @@ class OneNode(ChangesTestCase):
         events = printed_events(self.changes("follow", "changes", "--after=0", "--count=4", "--json"))
         self.assertEqual([event.get("key", event["op"]) for event in events], ["start", "order:1", "start", "order:2"])
 
+    def test_import_undoes_a_flush_and_leaves_the_active_stream_alone(self):
+        file = os.path.join(self.cluster.home, "export.rdb")
+        self.write("order:1")
+        self.assertTrue(online(self.cluster, "export", "--out", file)["ok"])
+        self.cluster.call("FLUSHALL")
+        self.assertTrue(online(self.cluster, "import", file)["ok"])
+        self.assertEqual([event["op"] for event in events_of(self.cluster)], ["flush", "put"])
+
+    def test_the_commands_ask_for_the_upgrade_to_be_finished(self):
+        self.cluster = self.enterContext(Cluster(1, ["--max_cluster_version=1"]))
+        for command in (["list"], ["create", "changes"], ["delete", "changes"]):
+            self.assert_fails("upgrade all nodes.*upgrade finish", "changes", *command)
+
+    def test_the_users_of_the_manual_can_do_their_work(self):
+        [lines] = blocks_of("../using/change-streams.md", "Permissions")
+        for line in lines.splitlines():
+            self.assertEqual(self.cluster.call(*line.split()), "OK")
+        watcher, worker = (self.enterContext(RedisCluster(HOST, self.node.port, username=user, password="PASSWORD")) for user in ("watcher", "worker"))
+        worker.xgroup_create("changes", "g", 0)
+        self.assertEqual(worker.xreadgroup("g", "w", {"changes": ">"}), watcher.xread({"changes": 0}))
+        self.cluster.user, self.cluster.password = "manager", "PASSWORD"
+        for command in (["delete", "changes"], ["create", "changes"], ["list"]):
+            self.changes(*command)
+
     def test_migrate_names_the_stream_that_keeps_the_cluster_from_being_empty(self):
         source = f"{HOST}:{start_redis(self)}"
         self.assert_fails("The change stream 'changes' counts as a key", "migrate", "--from", source, "--spool_dir", self.cluster.home)
@@ -164,7 +194,7 @@ class OneNode(ChangesTestCase):
         port = start_redis(self, ["--replicaof", HOST, str(self.node.port)])
         replica = self.enterContext(Connection((HOST, port), 10 * TIME_FACTOR))
         await_replica()
-        self.changes("create", "changes", "--max_bytes=4KiB")
+        self.changes("create", "changes", "--max_bytes=4KiB", "--replace")
         self.cluster.call("XGROUP", "CREATE", "changes", "billing", 0)
         self.cluster.call("XREADGROUP", "GROUP", "billing", "worker", "STREAMS", "changes", ">")
         self.write(*(f"{i:01000}" for i in range(20)))

@@ -30,7 +30,7 @@ class Parts(ChangesTestCase):
         self.cluster.start_shard(2)
         first, second = map(self.cluster.address_of, (1, 2))
         for join in (("add", second), ("create", first, second)):
-            self.assert_fails("'changes' in database 0 covers all of them.*--parts", "shards", *join, "--force")
+            self.assert_fails("cover all slots.*'changes' in database 0.*--parts", "shards", *join, "--force")
         self.assertEqual(self.create(), list(QUARTERS))
         self.write("{0}both")
         self.changes("delete", "changes")
@@ -53,8 +53,9 @@ class Parts(ChangesTestCase):
         self.assertEqual(self.create(), names)
         self.assertEqual(set(self.column("last").values()), {1})
         self.changes("delete", names[2])
-        self.assertEqual(self.create("--prefix=order:"), names)
+        self.assertEqual(self.create("--prefix=order:", "--replace"), names)
         self.assertEqual(self.column("prefix"), {"changes:{3}": "{3}:", **dict.fromkeys(names, "order:")})
+        self.changes("create", names[0], "--prefix=order:", "--max_bytes=32MiB")
         self.assert_fails("would split the existing part", "changes", "create", "changes", "--parts=8")
         self.assertEqual(self.column("slots"), slots)
         self.assert_fails(re.escape("only its parts: " + " ".join(names)), "changes", "follow", "changes")
@@ -68,6 +69,9 @@ class Parts(ChangesTestCase):
         self.assert_fails("does not own all of them.*--parts", "changes", "create", "whole")
         for tagged in (["{a}"], ["other", "--prefix={a}"]):
             self.assert_fails("cannot use --parts", "changes", "create", *tagged, "--parts=2")
+        self.cluster.shards[2].call("CONFIG", "SET", "maxmemory", "200mb")
+        self.assert_fails("shard 2 .* has no room.*quarter of maxmemory", "changes", "create", "other", "--parts=4")
+        self.assert_fails("at most 128", "changes", "create", "other", "--parts=256", "--max_bytes=4kb")
         epoch = first.call("RAFT.SHARD", "FENCE", "0")
         for flags in ([], ["--dry_run"]):
             self.assert_fails("slots 4096-8191, which can only move together", "shards", "move", "0-5000", "--to=2", *flags)
