@@ -52,7 +52,7 @@ void Item::change_rule(const CommandSpec& spec, Args args, uint32_t database,
   if (!wrote()) return;
   audit(acl::Audit::describe(requester_->client, spec, args));
   ChangeWriter writer(*this, state_, rule);
-  writer.trim();
+  if (sets && existed) writer.trim();  // for a lower MAXBYTES, or the end of KEEP
   // Readers resynchronize after a `start`, which a change of the limit must not force upon them.
   if (sets && existed && rule.gives_events_of(old)) return;
   writer.write_marker(sets ? "start" : "end");

@@ -101,7 +101,7 @@ void ChangeCollector::before_write(const CommandSpec& spec, Args args, uint32_t 
 
 void ChangeCollector::before_stream_command(size_t rule, std::string_view name, Args words) {
   // An acknowledgement sends no key event, but may allow a trim that KEEP has prevented.
-  changes_of(rule);
+  if (stream_of(rules_.at(rule), state_.databases()).groups().size() != 0) changes_of(rule);
   if (same_word(words[0], "XGROUP")) named_group_ = words[3].substr(0, kEventKeyBytesMax);
   if (name == "xcfgset") return on_stream_event(rule, name);  // it sends no key event
   if (name == "xackdel") return before_deletion(rule, words.subspan(3));
@@ -115,6 +115,7 @@ void ChangeCollector::before_deletion(size_t rule, Args words) {
   const data::Stream events = stream_of(rules_.at(rule), state_.databases());
   for (const std::string_view word : words) {
     if (same_word(word, "DELREF")) {
+      changes_of(rule);
       violation_ =
           "ERR DELREF cannot be used on a change stream, because consumer groups would lose events "
           "without notice; use ACKED or KEEPREF. No changes were made";

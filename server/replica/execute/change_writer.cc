@@ -89,7 +89,7 @@ std::string validate_change_groups(const data::Stream& stream) {
 ChangeWriter::ChangeWriter(Item& item, StateMachine& state, const ChangeRule& rule)
     : item_(item), state_(state), rule_(rule), last_id_(stream().head().last_id) {}
 
-// The stream is trimmed before the item's events are added, so blocked readers get all of them.
+// The stream is trimmed before the item's events are added, so an item never drops its own.
 void ChangeWriter::write(const StreamChanges& changes, bool of_client) {
   check_groups(changes);
   if (item_.stopped()) return;

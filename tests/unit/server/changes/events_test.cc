@@ -471,6 +471,16 @@ TEST_F(Changes, AStreamShrinksAsSoonAsKeepNoLongerProtectsItsEvents) {
   }
 }
 
+TEST_F(Changes, AnOversizedStreamKeepsItsEntriesUntilAChangeOrAnAcknowledgement) {
+  for (int i = 0; i < 1000; ++i) run({"XADD changes * own entry"});
+  watch("MAXBYTES 4kb KEEP");
+  EXPECT_EQ(client.call("XLEN changes"), ":1001\r\n");
+  expect_refused("XREADGROUP GROUP g c STREAMS changes >", "NOGROUP");
+  expect_refused("XTRIM changes MAXLEN 5000 DELREF", "DELREF cannot be used");
+  run({"RAFT.CHANGES DEL changes"});
+  EXPECT_EQ(client.call("XLEN changes"), ":1002\r\n");
+}
+
 TEST_F(Changes, NeitherEventsNorAShrinkingTableMakeADeletionFailForLackOfMemory) {
   write(200);
   for (int i = 0; i < 200; ++i) run({"RPUSH list v"});
