@@ -3,7 +3,7 @@
 namespace raftkv::data {
 
 [[gnu::weak]] uint32_t newest_cluster_version() {
-  return 2;
+  return 3;
 }
 
 }  // namespace raftkv::data
