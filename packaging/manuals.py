@@ -9,7 +9,7 @@ import sys
 from pathlib import Path
 
 PAGES = {"raftkv-server": 1, "raftkv-cli": 1, "raftkv.conf": 5, "raftkv-recover": 8}
-FLAG = re.compile(r"^  (--\w+=?)", re.MULTILINE)
+FLAG = re.compile(r"^  (--[\w-]+=?)", re.MULTILINE)
 # In the overview of raftkv-cli: a name of one or two words, then a summary.
 COMMAND = re.compile(r"^  ([a-z]+(?: [a-z]+)?)  +(\S.*)", re.MULTILINE)
 
@@ -20,6 +20,8 @@ units KiB, MiB and GiB. An unknown name or an invalid value is an error; use raf
 Settings that can be changed at runtime take effect after systemctl reload raftkv. All others require a restart.
 A default marked (*) is halved if less than 3 GiB of memory is available to the process, and halved again below 1.5 GiB and
 below 768 MiB.
+
+The file may also contain the cluster-wide settings that raftkv-server(1) lists, such as maxmemory-policy.
 """
 
 SERVER_COMPLETION = """\

@@ -13,12 +13,15 @@
 #include <string>
 #include <vector>
 
+#include "base/settings_text.h"
 #include "server/command/core/command.h"
 #include "server/command/core/version.h"
 #include "server/net/fd_limit.h"
 #include "server/peer/hello.h"
 #include "server/process/log_output.h"
+#include "server/process/restart_process.h"
 #include "server/process/server.h"
+#include "server/process/startup/daemon.h"
 #include "server/recovery/crash_report.h"
 #include "server/recovery/dump_reader.h"
 #include "server/recovery/new_cluster.h"
@@ -69,12 +72,16 @@ constexpr char kUsage[] =
 
 Usage:
   raftkv-server [--config=FILE] [--name=value ...]
+  raftkv-server [redis.conf] [--directive value ...]
 
 Specify each setting as a flag, or as a line 'name = value' in FILE. Defaults are shown below.
+The second form accepts the arguments of redis-server, and imports dump.rdb on the first start.
 
 Examples:
   raftkv-server
-      Runs a single node on 127.0.0.1:7001, with its data in ./raftkv-data.
+      Runs a single node on port 6379 and on 127.0.0.1:7001, with its data in ./raftkv-data.
+  raftkv-server /etc/redis/redis.conf --maxmemory-policy allkeys-lru
+      Replaces a Redis server.
   raftkv-server --node_id=1 --cluster_secret_file=secret --cluster=1@a:7001@a:17001,2@b:7001@b:17001
       Runs node 1 of a new two-node cluster on hosts a and b. Use three nodes in production.
   raftkv-server --config=/etc/raftkv/raftkv.conf --check_config
@@ -87,7 +94,9 @@ Exit codes:
 )";
 
 int fail(const std::string& what, int code = 1) {
-  std::fprintf(stderr, "raftkv-server: %s\n", what.c_str());
+  for (const std::string_view line : raftkv::settings_text::lines_of(what)) {
+    std::fputs(fmt::format("raftkv-server: {}\n", line).c_str(), stderr);
+  }
   return code;
 }
 
@@ -152,7 +161,7 @@ int main(int argc, char** argv) {
     std::fputs((kUsage + raftkv::server::GivenSettings::help()).c_str(), stdout);
     return 0;
   }
-  if (has_flag_argument(arguments, "version")) {
+  if (has_flag_argument(arguments, "version") || arguments == std::vector<std::string>{"-v"}) {
     std::printf("raftkv-server version %s, peer protocol %u, cluster version %u, %s build\n",
                 raftkv::server::kRaftkvVersion,
                 static_cast<unsigned>(raftkv::server::kPeerProtocolVersion),
@@ -165,6 +174,10 @@ int main(int argc, char** argv) {
   FLAGS_logtostderr = true;
   auto given = raftkv::server::GivenSettings::read(arguments);
   if (!given) return fail(given.error().text, EX_CONFIG);
+  if (given->redis().secret_in_arguments) raftkv::server::hide_arguments({argv + 1, argv + argc});
+  if (given->redis().read_from_pipe && raftkv::server::has_restarted()) {
+    return fail("cannot read the configuration from a pipe a second time; start the node again");
+  }
   // An unset variable in a script must not start a node instead, nor one without its settings.
   for (const char* name : {"config", "list_backup", "restore"}) {
     const auto flag = gflags::GetCommandLineFlagInfoOrDie(name);
@@ -203,6 +216,11 @@ int main(int argc, char** argv) {
   if (!config) return fail(given->with_location(config.error().text), EX_CONFIG);
   if (FLAGS_force_new_cluster) return make_new_cluster(*config);
   if (FLAGS_set_data_aside) return set_data_aside(*config);
+  raftkv::server::Daemon daemon(given->redis());
+  if (!FLAGS_check_config) {
+    const auto detached = daemon.start(raftkv::server::has_restarted());
+    if (!detached) return fail(detached.error().text, EX_CONFIG);
+  }
   const bool own_log = !FLAGS_check_config && raftkv::server::start_log_output(config->log_format);
   const auto require = [own_log](const raftkv::Result<>& step, int code) {
     if (!step) exit_on_startup_error(step.error().text, code, own_log);
@@ -220,6 +238,7 @@ int main(int argc, char** argv) {
   require(started,
           !started && started.error().code == raftkv::ErrorCode::kDiskFull ? EX_TEMPFAIL : 1);
   require(server.check_settings_for_members(), EX_CONFIG);
+  daemon.started();
   server.run();
   return 0;
 }

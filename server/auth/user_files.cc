@@ -58,8 +58,9 @@ uint64_t no_user_id(std::string_view) {
   return 0;
 }
 
-// The users of the aclfile; only `default` if its name is empty.
-Result<acl::UserSet> read_initial_users(const std::string& acl_file) {
+// The users of the `user` directives or of the aclfile; only `default` if there are neither.
+Result<acl::UserSet> read_initial_users(const std::string& acl_file, std::string_view directives) {
+  if (!directives.empty()) return acl::parse_acl_file(directives, no_user_id);
   if (acl_file.empty()) return acl::UserSet();
   const auto text = RAFTKV_TRY(read_acl_text(acl_file));
   auto users = acl::parse_acl_file(text, no_user_id);
@@ -94,9 +95,9 @@ Result<> write_applied_users(const std::string& data_dir, uint64_t index,
 }
 
 Result<UsersAtStart> read_users_at_start(const std::string& data_dir, const std::string& acl_file,
-                                         acl::Users& users) {
+                                         std::string_view directives, acl::Users& users) {
   const auto file = RAFTKV_TRY(remember_applied_users(applied_users_path(data_dir), users));
-  auto initial = read_initial_users(acl_file);
+  auto initial = read_initial_users(acl_file, directives);
   if (initial) {
     users.set_initial(std::move(*initial));
     return UsersAtStart{file};

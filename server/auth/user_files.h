@@ -35,7 +35,8 @@ struct UsersAtStart {
 
 // Loads `users` from the aclfile (empty: there is none) and from DATA_DIR/users. An invalid aclfile
 // is only a warning once the cluster has users of its own.
+// `directives`: RedisOptions::users, which take the place of `acl_file`.
 Result<UsersAtStart> read_users_at_start(const std::string& data_dir, const std::string& acl_file,
-                                         acl::Users& users);
+                                         std::string_view directives, acl::Users& users);
 
 }  // namespace raftkv::server

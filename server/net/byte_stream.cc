@@ -550,7 +550,7 @@ Result<> ListeningSocket::open(uv_loop_t* loop, const ListenRequest& request,
   RAFTKV_CHECK(!is_open(), "a socket is opened once");
   const auto address = RAFTKV_TRY(listen_address(request));
   port_ = std::make_unique<Port>(*this, loop, std::move(on_connection));
-  if (request.tls != nullptr) {
+  if (request.tls != nullptr && !request.plaintext) {
     const auto offer = [port = port_.get()](OpenSocket socket) {
       port->ready = std::move(socket);
       port->on_connection(0);
@@ -560,7 +560,9 @@ Result<> ListeningSocket::open(uv_loop_t* loop, const ListenRequest& request,
     port_->acceptor = std::make_unique<TlsAcceptor>(loop, *request.tls, request.purpose, offer);
     ++port_->handles;
   }
-  int error = uv_tcp_bind(&port_->tcp, as_generic_sockaddr(address), 0);
+  const bool ipv6_only = request.ipv6_only && address.ss_family == AF_INET6;
+  int error =
+      uv_tcp_bind(&port_->tcp, as_generic_sockaddr(address), ipv6_only ? UV_TCP_IPV6ONLY : 0);
   if (error == 0) error = port_->listen(request.backlog);
   if (error == 0) return {};
   close([] {});

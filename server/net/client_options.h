@@ -12,6 +12,7 @@ namespace raftkv::server {
 inline constexpr int kClientBacklog = 1024;
 
 struct ClientOptions {
+  bool listens = true;  // false: there is no client port, and clients come only from other ports
   std::string listen_host;
   uint16_t listen_port = 0;  // 0: any free one, see ClientListener::port()
   // While no password is set, only clients on this machine are served.

@@ -175,14 +175,17 @@ Result<> ClientListener::Impl::start() {
                               .flag = "--listen",
                               .backlog = kClientBacklog,
                               .tls = &tls_};
-  RAFTKV_TRY(listener_.open(context_.loop, request,
-                            [this](int status) { accept(listener_, open_session_, status); }));
+  if (context_.options.listens) {
+    RAFTKV_TRY(listener_.open(context_.loop, request,
+                              [this](int status) { accept(listener_, open_session_, status); }));
+    ++open_handles_;
+  }
   RAFTKV_CHECK(uv_timer_init(context_.loop, &timer_) == 0, "libuv can't make a handle");
   timer_.data = this;
   uv_timer_start(
       &timer_, [](uv_timer_t* timer) { static_cast<Impl*>(timer->data)->housekeep(); },
       kHousekeepingTickMs, kHousekeepingTickMs);
-  open_handles_ = 2;
+  ++open_handles_;
   if (context_.options.io_threads > 1) {
     io_threads_.emplace(context_.loop, context_.options.io_threads - 1);
     ++open_handles_;
@@ -330,7 +333,7 @@ void ClientListener::Impl::register_connection(std::unique_ptr<ClientConnection>
                                                ClientState state, const ClientSource* source,
                                                const OpenSession& open_session) {
   ClientConnection& connection = *made;
-  std::string_view why = source == nullptr ? "" : refusal_of_proxied(*source);
+  std::string_view why = source != nullptr && state.proxied ? refusal_of_proxied(*source) : "";
   if (!why.empty()) ++context_.stats->connections_rejected;
   if (why.empty()) why = refusal(state.from_loopback);
   if (!why.empty()) {
@@ -527,7 +530,7 @@ void ClientListener::Impl::stop(uint64_t grace_ms, std::function<void()> done) {
   stopping_ = true;
   done_ = std::move(done);
   stop_deadline_ms_ = uv_now(context_.loop) + grace_ms;
-  listener_.close([this] { handle_closed(); });
+  if (listener_.is_open()) listener_.close([this] { handle_closed(); });
   if (second_listener_.is_open()) second_listener_.close([this] { handle_closed(); });
   for (const auto& [id, connection] : clients_) connection->drain();
   if (io_threads_) io_threads_->stop(stop_deadline_ms_, [this] { handle_closed(); });

@@ -47,6 +47,8 @@ struct ListenRequest {
   const char* flag;     // "--listen": what the operator may change
   int backlog = 511;
   TlsPolicy* tls = nullptr;  // null: plain text only
+  bool ipv6_only = false;    // an IPv6 socket does not accept IPv4 connections
+  bool plaintext = false;    // `tls` does not apply: Redis's `port` beside a `tls-port`
 };
 
 // The address to listen on. Resolving a name blocks. The error is one line for the operator.

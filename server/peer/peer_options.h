@@ -54,6 +54,7 @@ struct PeerOptions {
   uint64_t incarnation = 0;
   std::string listen_host;
   uint16_t listen_port = 0;
+  bool listens = true;  // false: there is no peer port
   // The members that the group began with, this node included; set_members() changes them. For a
   // node that joins a running group, the list is empty or has only that node.
   std::vector<Member> members;

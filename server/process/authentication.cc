@@ -60,7 +60,7 @@ Result<> Authentication::read_client_files() {
   // Only validates the ACL file, so that a mistake is a configuration error. start_users() loads
   // it.
   if (acl::Users users; !config_.acl_file.empty()) {
-    RAFTKV_TRY(read_users_at_start(config_.data_dir, config_.acl_file, users));
+    RAFTKV_TRY(read_users_at_start(config_.data_dir, config_.acl_file, "", users));
   }
   return read_passwords();
 }
@@ -74,7 +74,7 @@ Result<> Authentication::read_passwords() {
   if (!config_.requirepass.empty()) {
     const std::string& file = config_.given.file();
     if (const auto added = passwords.add(config_.requirepass); !added) {
-      return std::unexpected(fmt::format("{}: requirepass: {}", file, added.error().text));
+      return std::unexpected(config_.given.with_location("--requirepass: " + added.error().text));
     }
     if (others_can_read(file)) {
       LOG(WARNING) << file
@@ -122,8 +122,8 @@ Result<> Authentication::reload_passwords(bool settings_accepted) {
 }
 
 Result<> Authentication::start_users(Host& host) {
-  auto read = RAFTKV_TRY(
-      read_users_at_start(config_.data_dir, config_.acl_file, replica_->state().users()));
+  auto read = RAFTKV_TRY(read_users_at_start(
+      config_.data_dir, config_.acl_file, config_.given.redis().users, replica_->state().users()));
   if (!read.warning.empty()) LOG(WARNING) << read.warning;
   // The file exists from the first start on, so that its absence means that it was lost.
   if (read.file == UsersFile::kMissing && replica_->consensus().status().last == 0) {
@@ -142,6 +142,15 @@ Result<> Authentication::start_users(Host& host) {
   });
   if (!config_.acl_file.empty() && replica_->access().users().remembers()) {
     LOG(INFO) << "users are now managed in the cluster, so --aclfile is used only by ACL LOAD";
+  }
+  if (const acl::Users& users = replica_->access().users(); users.remembers()) {
+    LOG_IF(WARNING, !config_.given.redis().users.empty())
+        << "the 'user' directives have no effect, because users were changed at runtime and are "
+           "now stored with the data; use ACL SETUSER instead";
+    LOG_IF(WARNING,
+           !config_.requirepass.empty() && !users.in_force().find(acl::kDefaultUser)->nopass())
+        << "requirepass has no effect, because a password was set at runtime and is now stored "
+           "with the data; use CONFIG SET requirepass instead";
   }
   if (!passwords_.operator_hashes.empty()) {
     events_.audit(

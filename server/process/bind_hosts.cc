@@ -91,9 +91,10 @@ Result<> check_members_can_connect(const Config& config, const BindHosts& bound,
 }
 
 void log_bind_hosts(const Config& config, const BindHosts& bound, size_t members) {
-  LOG(INFO) << "node " << config.node_id << " of " << members << " serves clients on "
-            << describe(config.listen_host, bound.client, config.listen_port) << " and peers on "
-            << describe(config.peer_host, bound.peer, config.peer_port);
+  LOG_IF(INFO, !config.redis.only_standalone)
+      << "node " << config.node_id << " of " << members << " serves clients on "
+      << describe(config.listen_host, bound.client, config.listen_port) << " and peers on "
+      << describe(config.peer_host, bound.peer, config.peer_port);
   if (!bound.standalone.empty()) {
     LOG(INFO) << "the standalone port is listening on "
               << describe(config.standalone_host, bound.standalone, config.standalone_port);

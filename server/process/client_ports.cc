@@ -1,5 +1,9 @@
 #include "server/process/client_ports.h"
 
+#include <glog/logging.h>
+
+#include <cstdlib>
+#include <fstream>
 #include <utility>
 #include <vector>
 
@@ -7,6 +11,22 @@
 #include "server/session/session.h"
 
 namespace raftkv::server {
+namespace {
+
+// Tells the image's health check how to reach a node that has no client port: the arguments for
+// redis-cli, one per line.
+void write_address_file(const Config& config) {
+  const char* const path = std::getenv("RAFTKV_ADDRESS_FILE");
+  if (path == nullptr || !config.redis.only_standalone) return;
+  std::ofstream file(path);
+  if (config.unix_socket.empty()) {
+    file << "-h\n" << config.listen_host << "\n-p\n" << config.listen_port << "\n";
+  } else {
+    file << "-s\n" << config.unix_socket << "\n";
+  }
+}
+
+}  // namespace
 
 ClientPorts::ClientPorts(const Config& config, uv_loop_t* loop, PeerLoop& peer_loop,
                          const ReplicaSlot& replica, PeerNetwork& peers)
@@ -40,12 +60,45 @@ Result<> ClientPorts::bind_client_port(Host& host) {
   return listener_->start();
 }
 
+Result<> ClientPorts::probe_redis_ports() {
+  ListeningSocket probe;
+  for (const ListenRequest& request : config_.redis.listeners) {
+    RAFTKV_TRY(probe.open(loop_, request, [](int) {}));
+    probe.close([] {});
+  }
+  if (config_.unix_socket.empty()) return {};
+  RAFTKV_TRY(probe.open_unix(loop_, config_.unix_socket, 0, 1, [](int) {}));
+  probe.close([] {});
+  return {};
+}
+
 Result<> ClientPorts::bind_other_ports(Host& host, const BindHosts& hosts) {
   standalone_ = std::make_unique<StandalonePort>(loop_, *listener_, peers_.transport(),
                                                  config_.replica.raft.election_timeout_us / 1000);
   RAFTKV_TRY(standalone_->start(hosts.standalone, config_.standalone_port));
   RAFTKV_TRY(standalone_->listen_unix(config_.unix_socket, config_.unix_socket_mode));
-  return bind_sentinel_port(host, hosts.sentinel);
+  RAFTKV_TRY(bind_sentinel_port(host, hosts.sentinel));
+  RAFTKV_TRY(listen_on_all(config_.redis.listeners));
+  Result<> default_port = listen_on_all(config_.redis.default_listeners);
+  if (!default_port && config_.redis.only_standalone && !standalone_->listens())
+    return default_port;
+  if (!default_port) LOG(WARNING) << default_port.error() << ". Continuing without this port";
+  write_address_file(config_);
+  owes_ready_line_ = default_port && standalone_->listens();
+  return {};
+}
+
+Result<> ClientPorts::listen_on_all(const std::vector<ListenRequest>& requests) {
+  for (const ListenRequest& request : requests) {
+    RAFTKV_TRY(standalone_->listen(request));
+    LOG(INFO) << "the standalone port is listening on "
+              << format_host_port(request.host, request.port);
+  }
+  return {};
+}
+
+void ClientPorts::announce_ready() {
+  if (std::exchange(owes_ready_line_, false)) LOG(INFO) << "Ready to accept connections";
 }
 
 Result<> ClientPorts::bind_sentinel_port(Host& host, const std::string& listen_host) {

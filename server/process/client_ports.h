@@ -34,11 +34,15 @@ class ClientPorts final : public ClientRegistry {
   void add_peer_callbacks(PeerOptions& options);
   // `host` must outlive the sessions. The errors are one line for the operator.
   Result<> bind_client_port(Host& host);
+  // Fails if the `port`, `tls-port` or `unixsocket` that was given cannot be bound.
+  Result<> probe_redis_ports();
   // Call this after the peer transport has started.
   Result<> bind_other_ports(Host& host, const BindHosts& hosts);
   // Calls `done` when all connections have got their replies, or after --shutdown_grace_ms.
   void stop(const std::function<void()>& done);
 
+  // Call this whenever the node can serve data. Logs the line that Redis's tools wait for, once.
+  void announce_ready();
   // Call this in each turn, before messages to peers and replies are sent.
   void propagate_leader_change();
   // Under the consensus lock: publishes whether this node accepts proxied clients.
@@ -63,6 +67,7 @@ class ClientPorts final : public ClientRegistry {
 
  private:
   Result<> bind_sentinel_port(Host& host, const std::string& listen_host);
+  Result<> listen_on_all(const std::vector<ListenRequest>& requests);
   StandalonePort::Leader current_leader() const;
 
   const Config& config_;
@@ -75,7 +80,8 @@ class ClientPorts final : public ClientRegistry {
   std::unique_ptr<ClientListener> listener_;
   std::unique_ptr<StandalonePort> standalone_;
   bool serves_proxied_ = false;  // under the consensus lock: as of the last turn
-  int draining_ports_ = 0;       // after stop(): those that still have connections
+  bool owes_ready_line_ = false;
+  int draining_ports_ = 0;  // after stop(): those that still have connections
 };
 
 }  // namespace raftkv::server

@@ -12,6 +12,7 @@
 #include "server/command/info/process_memory.h"
 #include "server/process/loop/system_clocks.h"
 #include "server/process/restart_process.h"
+#include "server/process/startup/redis_data.h"
 #include "server/recovery/dump_reader.h"
 #include "server/settings/name_settings.h"
 
@@ -50,9 +51,15 @@ ClusterBootstrap::ClusterBootstrap(const Config& config, PeerLoop& peer_loop,
       events_(events),
       process_(process) {}
 
-Result<> ClusterBootstrap::import_dump() {
+Result<> ClusterBootstrap::import_dump(const std::function<Result<>()>& check_redis_has_stopped) {
   const std::string staged = staged_dump(config_.data_dir);
-  const std::string& file = staged.empty() ? config_.import_rdb : staged;
+  std::string file = staged.empty() ? config_.import_rdb : staged;
+  if (file.empty()) {
+    file = RAFTKV_TRY(find_redis_dump(config_));
+    // A Redis that is still running writes its final dump later.
+    if (config_.redis.adopts_data) RAFTKV_TRY(check_redis_has_stopped());
+  }
+  RAFTKV_TRY(mark_redis_style(config_));
   std::jthread health_checks;
   if (!file.empty()) health_checks = status_.serve_during_import();
   const ImportRdbOptions options{.file = file,
@@ -64,6 +71,7 @@ Result<> ClusterBootstrap::import_dump() {
                                  .shard = config_.replica.shard};
   const auto report = RAFTKV_TRY(import_rdb(options));
   remove_imported_dump(config_.data_dir);
+  RAFTKV_TRY(record_redis_import(config_));
   // Another thread loads the snapshot, and would not reuse the memory that the import has freed.
   if (report.keys != 0) release_free_memory();
   if (report.ignored && config_.named() && !report.has_cluster) {

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -29,8 +30,9 @@ class ClusterBootstrap {
                    EventReporter& events, ProcessStatus& process);
 
   // Call this before the data directory is opened. Blocks until the file in --import_rdb is read.
-  // The error is one line for the operator.
-  Result<> import_dump();
+  // Without such a file it imports the data of a Redis that this node replaces, provided that
+  // `check_redis_has_stopped` succeeds. The error is one line for the operator.
+  Result<> import_dump(const std::function<Result<>()>& check_redis_has_stopped);
   // The digest of --import_rdb on a named node without an id. An error only prevents founding a
   // cluster.
   const Result<std::string>& import_digest() const { return import_digest_; }

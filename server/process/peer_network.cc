@@ -32,6 +32,7 @@ Result<> PeerNetwork::start(const std::string& listen_host, PeerOptions options)
   options.self = config_.announced;
   options.listen_host = listen_host;
   options.listen_port = config_.peer_port;
+  options.listens = !config_.redis.only_standalone;
   options.listed = config_.members;
   options.queue_bytes_max = config_.peer_queue_bytes_max;
   options.snapshots.rate_bytes_per_s = config_.snapshot_rate_bytes;

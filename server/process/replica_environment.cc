@@ -213,7 +213,7 @@ void ReplicaEnvironment::report_own_state(MembershipState now) {
 // the members, but an operator who has edited them may expect that.
 void ReplicaEnvironment::compare_with_flags() {
   const std::vector<Member>& stored = replica_->members().all();
-  if (stored.empty()) return;
+  if (stored.empty() || config_.redis.only_standalone) return;
   const bool same = std::ranges::equal(
       stored, config_.members,
       [](const Member& a, const Member& b) { return a.id == b.id && same_addresses(a, b); });

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <cstdlib>
+#include <cstring>
 #include <fstream>
 #include <iterator>
 #include <string_view>
@@ -18,13 +19,21 @@ constexpr char kReasonVariable[] = "RAFTKV_RESTARTED_BECAUSE";
 // KiB.
 constexpr size_t kReasonBytesMax = 4096;
 
+// The arguments as of the first call, each followed by a null byte.
+const std::string& original_command_line() {
+  static const std::string kText = [] {
+    std::ifstream file("/proc/self/cmdline", std::ios::binary);
+    return std::string(std::istreambuf_iterator<char>(file), {});
+  }();
+  return kText;
+}
+
 // Returns only if the restart is not possible.
 //
 // The reason is in the environment of the new process only. To change the environment of this one
 // would not be safe, because other threads may be reading it.
 void restart_process(const std::string& why) {
-  std::ifstream file("/proc/self/cmdline", std::ios::binary);
-  std::string text((std::istreambuf_iterator<char>(file)), {});
+  std::string text = original_command_line();
   std::vector<char*> arguments;
   for (size_t at = 0; at < text.size(); at = text.find('\0', at) + 1) {
     arguments.push_back(&text[at]);
@@ -63,6 +72,15 @@ void restart_after_error(const std::string& why) {
   google::FlushLogFiles(google::GLOG_INFO);
   restart_process(why);
   LOG(FATAL) << "could not restart the process; start it manually";
+}
+
+bool has_restarted() {
+  return std::getenv(kReasonVariable) != nullptr;
+}
+
+void hide_arguments(std::span<char*> arguments) {
+  original_command_line();
+  for (char* const argument : arguments) std::memset(argument, 0, std::strlen(argument));
 }
 
 std::string restart_reason() {

@@ -230,7 +230,8 @@ Result<> RuntimeSettings::reload() {
   if (merged.tls != config_.tls) {
     if (const auto used = certificates_.use(merged.tls); !used) return refuse(used.error().text);
   }
-  if (changed.empty()) LOG(INFO) << "SIGHUP: no settings have changed in " << given->file();
+  if (changed.empty() && given->cluster_wide() == config_.given.cluster_wide())
+    LOG(INFO) << "SIGHUP: no settings have changed in " << given->file();
   for (const std::string& name : changed) {
     const bool at_once = find_setting(name)->change == SettingSpec::Change::kAtOnce;
     LOG(INFO) << "SIGHUP: " << name << " has changed in " << given->file()
@@ -255,6 +256,10 @@ Result<> RuntimeSettings::reload() {
 // CONFIG REWRITE: writes the settings that CONFIG SET has changed into the file of --config.
 Result<> RuntimeSettings::rewrite() {
   const std::string& file = config_.given.file();
+  if (const std::string& redis_file = config_.given.redis().file; !redis_file.empty()) {
+    return std::unexpected("RaftKV does not rewrite a Redis configuration file; edit " +
+                           redis_file);
+  }
   if (file.empty()) return std::unexpected("The server is running without a config file");
   auto given = config_.given.read_again();
   if (!given) return std::unexpected("Rewriting config file: " + given.error().text);
@@ -266,6 +271,11 @@ Result<> RuntimeSettings::rewrite() {
     const SettingValue now = current_value(spec, config_);
     if (parse_setting(spec, config_.given.text(spec)) == now) continue;
     changed.emplace(spec.name, setting_text(spec, now));
+  }
+  for (const auto& [name, declared] : config_.given.cluster_wide()) {
+    // Otherwise the next start of a single node would undo the CONFIG SET.
+    const std::string now = replica_->state().settings().exact_text(name);
+    if (now != declared) changed.emplace(name, now);
   }
   if (changed.empty()) return {};
   // Checks that the node could start from the new file, together with its command line and with any

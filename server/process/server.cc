@@ -1,6 +1,7 @@
 #include "server/process/server.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <glog/logging.h>
 
 #include <csignal>
@@ -93,7 +94,7 @@ Result<> Server::start() {
   RAFTKV_TRY(status_.start(host_, bind_hosts_.http));
   certificates_.start();
   RAFTKV_TRY(enrollment_.finish_setting_aside());
-  RAFTKV_TRY(bootstrap_.import_dump());
+  RAFTKV_TRY(bootstrap_.import_dump([this] { return client_ports_.probe_redis_ports(); }));
   RAFTKV_TRY(start_peers());
   RAFTKV_TRY(client_ports_.bind_other_ports(host_, bind_hosts_));
   RAFTKV_TRY(start_replica());
@@ -172,15 +173,19 @@ void Server::run() {
 
 void Server::log_start() {
   log_bind_hosts(config_, bind_hosts_, peers_.members().size());
+  if (const auto& ignored = config_.given.redis().ignored; !ignored.empty()) {
+    LOG(INFO) << fmt::format("these directives have no effect in RaftKV and are ignored: {}",
+                             fmt::join(ignored, ", "));
+  }
   if (status_.port() != 0) {
     LOG(INFO) << "serving metrics, health checks and the status page at "
               << (config_.tls.mode == TlsMode::kOff ? "http://" : "https://")
               << format_host_port(config_.http_host, status_.port()) << "/";
   }
   if (!replica_->access().password_required() && !config_.clients.protected_mode) {
-    LOG(WARNING) << "protected mode is off and no password is required: anyone who can reach "
-                 << config_.listen_host << ":" << config_.listen_port
-                 << " can read and modify all data. Set a password with --requirepass_file";
+    LOG(WARNING)
+        << "protected mode is off and no password is required: anyone who can reach "
+        << "this node can read and modify all data. Set a password with --requirepass_file";
   } else if (!replica_->access().password_required() && !listens_on_loopback(bind_hosts_.client)) {
     LOG(WARNING)
         << "no password is set, so only loopback clients are accepted, even though "
@@ -188,7 +193,7 @@ void Server::log_start() {
         << ". All other clients receive a DENIED error. Set a password with --requirepass_file";
   }
   if (config_.tls.mode == TlsMode::kOff && !config_.tls.cert_file.empty()) {
-    LOG(WARNING) << "--tls_cert_file has no effect without --tls=require or --tls=allow";
+    LOG(WARNING) << "--tls_cert_file has no effect without --tls=require, --tls=allow or tls-port";
   }
   if (const std::string why = restart_reason(); !why.empty()) {
     events_.report(Severity::kError, "data",
@@ -220,7 +225,11 @@ void Server::tick() {
   const ClusterStatus cluster = status_.monitor().cluster();
   replica_->gossip().set_links(cluster.shard_links);
   watch_.on_members(cluster);
-  if (status_.monitor().caught_up()) watch_.on_shards(cluster);
+  if (status_.monitor().caught_up()) {
+    watch_.on_shards(cluster);
+    declared_settings_.report_differences();
+    client_ports_.announce_ready();
+  }
   yield_to_preferred_leader(cluster, now_us);
   status_.tick(host_);
   if (service_manager_.present()) service_manager_.show(cluster_findings().front().what);

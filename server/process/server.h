@@ -34,6 +34,7 @@
 #include "server/process/replica_environment.h"
 #include "server/process/runtime_settings.h"
 #include "server/process/service_manager.h"
+#include "server/process/startup/declared_settings.h"
 #include "server/process/status_service.h"
 #include "server/replica/replica_views.h"
 #include "server/session/shared_change.h"
@@ -148,6 +149,7 @@ class Server final : private NodeControl {
   StatusService status_;
   CertificateWatch certificates_;
   RuntimeSettings settings_;
+  DeclaredSettings declared_settings_{config_, replica_, events_};
   ClusterBootstrap bootstrap_;
   Enrollment enrollment_;
   GracefulShutdown shutdown_;

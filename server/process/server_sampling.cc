@@ -36,7 +36,10 @@ void Server::sample_process() {
   if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
     process_.clients_max_by_fd_limit = clients_that_fit(files.rlim_cur);
   }
+  const auto is_public = [](const ListenRequest& each) { return !is_loopback_name(each.host); };
   const bool in_network =
+      std::ranges::any_of(config_.redis.listeners, is_public) ||
+      std::ranges::any_of(config_.redis.default_listeners, is_public) ||
       !is_loopback_name(config_.listen_host) ||
       (!config_.standalone_host.empty() && !is_loopback_name(config_.standalone_host));
   process_.open_to_network = in_network && !client_ports_.listener().options().protected_mode &&

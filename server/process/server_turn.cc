@@ -32,6 +32,7 @@ TurnLoop::NextTurn Server::run_turn() {
       replica_->consensus().in_turn() ? replica_->monotonic_us() : monotonic_clock_us();
   poll_peers();
   bool more = end_replica_turns();
+  if (replica_->executor().is_ready_leader()) client_ports_.announce_ready();
   if (persistence_.flushes().advance(peers_.shard_id())) more = true;
   if (shutdown_.requested()) shutdown_.advance();
   const TurnLoop::NextTurn peers = finish_peer_turn();
@@ -59,6 +60,7 @@ bool Server::end_replica_turns() {
     client_ports_.listener().resume();
     authentication_.prepare_turn();
     bool more = replica_->end_turn();
+    more |= declared_settings_.apply();
     authentication_.apply_user_changes();
     more |= forwarded_->advance();
     client_ports_.propagate_leader_change();

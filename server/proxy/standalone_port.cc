@@ -68,32 +68,35 @@ StandalonePort::~StandalonePort() {
 
 Result<> StandalonePort::start(const std::string& host, uint16_t port) {
   if (!host.empty()) {
-    const ListenRequest request{.host = host,
-                                .port = port,
-                                .purpose = "standalone clients",
-                                .flag = "--standalone_listen",
-                                .backlog = kClientBacklog,
-                                .tls = &clients_.tls()};
-    RAFTKV_TRY(listener_.open(loop_, request, [this](int status) { accept(listener_, status); }));
+    RAFTKV_TRY(listen({.host = host,
+                       .port = port,
+                       .purpose = "standalone clients",
+                       .flag = "--standalone_listen"}));
   }
   RAFTKV_CHECK(uv_timer_init(loop_, &timer_) == 0, "libuv can't make a handle");
   timer_.data = this;
   ++open_handles_;
-  if (listener_.is_open()) begin_listening();
+  watch();  // check() stops the timer again if nothing listens by then
+  return {};
+}
+
+Result<> StandalonePort::listen(ListenRequest request) {
+  request.backlog = kClientBacklog;
+  request.tls = &clients_.tls();
+  ListeningSocket& listener = listeners_.emplace_back();
+  RAFTKV_TRY(
+      listener.open(loop_, request, [this, &listener](int status) { accept(listener, status); }));
+  ++open_handles_;
   return {};
 }
 
 Result<> StandalonePort::listen_unix(const std::string& path, uint32_t mode) {
   if (path.empty()) return {};
-  auto opened = unix_listener_.open_unix(loop_, path, mode, kClientBacklog,
-                                         [this](int status) { accept(unix_listener_, status); });
-  if (opened) begin_listening();
-  return opened;
-}
-
-void StandalonePort::begin_listening() {
+  ListeningSocket& listener = listeners_.emplace_back();
+  RAFTKV_TRY(listener.open_unix(loop_, path, mode, kClientBacklog,
+                                [this, &listener](int status) { accept(listener, status); }));
   ++open_handles_;
-  watch();
+  return {};
 }
 
 void StandalonePort::accept(ListeningSocket& listener, int status) {
@@ -369,9 +372,9 @@ void StandalonePort::stop(uint64_t grace_ms, std::function<void()> done) {
   done_ = std::move(done);
   stop_deadline_ms_ = uv_now(loop_) + grace_ms;
   dialer_->cancel(std::exchange(dial_, 0));
-  for (ListeningSocket* listener : {&listener_, &unix_listener_}) {
-    if (!listener->is_open()) continue;
-    listener->close([this] {
+  for (ListeningSocket& listener : listeners_) {
+    if (!listener.is_open()) continue;
+    listener.close([this] {
       --open_handles_;
       finish_if_stopped();
     });

@@ -23,6 +23,7 @@
 
 #include <uv.h>
 
+#include <algorithm>
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -61,6 +62,8 @@ class StandalonePort final : private Relay::Owner, private ProxyLink::Owner {
   // Listens on `host` and `port`. With an empty `host` no port is opened, and only clients that
   // other nodes proxy are served. The error is one line for the operator.
   Result<> start(const std::string& host, uint16_t port);
+  // After start(): also accepts clients at this address, with the client port's backlog and TLS.
+  Result<> listen(ListenRequest request);
   // After start(): also accepts clients at a unix socket (bind_unix_socket()), unless `path` is
   // empty.
   Result<> listen_unix(const std::string& path, uint32_t mode);
@@ -85,7 +88,8 @@ class StandalonePort final : private Relay::Owner, private ProxyLink::Owner {
   // Why this node has been unable to open a link to the present leader for a second or more.
   // Empty if it can, if it leads, if it knows no leader, or if it has no standalone port.
   const PeerError& proxy_error() const { return proxy_error_; }
-  uint16_t port() const { return listener_.port(); }
+  bool listens() const { return std::ranges::any_of(listeners_, &ListeningSocket::is_open); }
+  uint16_t port() const { return listeners_.empty() ? 0 : listeners_.front().port(); }
 
  private:
   struct Entry {
@@ -102,8 +106,6 @@ class StandalonePort final : private Relay::Owner, private ProxyLink::Owner {
   void on_disconnected(ProxyLink& link) override;
   void gone(ProxyLink& link) override;
 
-  bool listens() const { return listener_.is_open() || unix_listener_.is_open(); }
-  void begin_listening();
   void accept(ListeningSocket& listener, int status);
   void serve_waiting();
   void dial_leader();
@@ -128,8 +130,7 @@ class StandalonePort final : private Relay::Owner, private ProxyLink::Owner {
   std::unique_ptr<Dialer> dialer_;
   std::unique_ptr<char[]> buffer_;
 
-  ListeningSocket listener_;
-  ListeningSocket unix_listener_;
+  std::deque<ListeningSocket> listeners_;
   uv_timer_t timer_{};    // runs while the port is open or a timeout is possible
   int open_handles_ = 0;  // open or closing listeners and timer, plus the dialer while it stops
 

@@ -271,6 +271,7 @@ void derive_options(Config& config) {
   replica.backlog_bytes_max = config.clients.output_limits.replica->hard_bytes;
   config.clients.request_bytes_min = replica.command_bytes_max + replica.command_bytes_max / 2;
   choose_io_threads(config.clients);
+  config.clients.listens = !config.redis.only_standalone;
   config.clients.listen_host = config.listen_host;
   config.clients.listen_port = config.listen_port;
 }
@@ -334,6 +335,7 @@ Result<Config> make_config(GivenSettings given) {
   Config config;
   config.given = std::move(given);
   if (auto set = parse_independent_settings(config); !set) return wrong(set.error().text);
+  RAFTKV_TRY(plan_redis_start(config));
   if (auto conflict = find_conflict(config)) return wrong(*conflict);
   if (config.data_dir.empty()) return wrong("--data_dir is empty; specify a directory");
   if (auto set = set_addresses(config); !set) return wrong(set.error().text);

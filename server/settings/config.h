@@ -16,6 +16,7 @@
 #include "server/replica/replica.h"
 #include "server/sentinel/sentinel_options.h"
 #include "server/settings/given_settings.h"
+#include "server/settings/redis_start.h"
 #include "server/settings/setting_table.h"
 
 namespace raftkv::server {
@@ -91,6 +92,7 @@ struct Config {
   uint64_t flush_keep_us = 0;
   ReplicaOptions replica;
   ClientOptions clients;
+  RedisStart redis;
   GivenSettings given;  // the settings that this configuration was made from
 
   bool named() const { return !node_name.empty(); }

@@ -1,15 +1,18 @@
 #include "server/settings/given_settings.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <gflags/gflags.h>
 
 #include <algorithm>
+#include <cstdlib>
+#include <filesystem>
 #include <optional>
 #include <sstream>
 #include <utility>
 
 #include "base/closest_word.h"
-#include "server/command/config/shared_setting.h"
+#include "server/replica/state/shared_settings.h"
 #include "server/settings/machine_memory.h"
 #include "server/settings/settings_file.h"
 
@@ -62,13 +65,8 @@ std::string did_you_mean(std::string_view name, bool also_flags) {
   for (const auto& [theirs, hint] : kHints) {
     if (name == theirs) return fmt::format("; {}", hint);
   }
-  std::string dashed(name);
-  std::ranges::replace(dashed, '_', '-');
-  if (std::ranges::count(SharedSettingValues::names(), dashed) != 0) {
-    return fmt::format(
-        "; this is a cluster-wide setting, so change it with 'CONFIG SET {}' instead", dashed);
-  }
-  std::vector<std::string> names;
+  std::vector<std::string> names(SharedSettingValues::names().begin(),
+                                 SharedSettingValues::names().end());
   for (const SettingSpec& spec : setting_table()) names.emplace_back(spec.name);
   std::vector<Flag> flags;
   if (also_flags) gflags::GetAllFlags(&flags);
@@ -77,6 +75,20 @@ std::string did_you_mean(std::string_view name, bool also_flags) {
   }
   const std::string closest = closest_word(name, names);
   return closest.empty() ? "" : fmt::format("; did you mean {}?", closest);
+}
+
+// The name of a cluster-wide setting, which may be written with underscores; else "".
+std::string cluster_wide_name(std::string name) {
+  std::ranges::replace(name, '_', '-');
+  return std::ranges::count(SharedSettingValues::names(), name) != 0 ? name : "";
+}
+
+Result<std::string> parse_cluster_wide(const std::string& name, std::string_view value) {
+  SharedSettings settings;
+  if (const auto set = settings.set(name, value); !set) {
+    return wrong(fmt::format("{} '{}': {}", name, value, set.error().text));
+  }
+  return settings.exact_text(name);
 }
 
 // One argument of the command line. It is a setting or a flag, or neither if the name is unknown.
@@ -90,7 +102,7 @@ struct Option {
     return setting != nullptr ? setting->kind == SettingSpec::Kind::kSwitch
                               : flag && flag->type == "bool";
   }
-  bool exists() const { return setting != nullptr || flag; }
+  bool exists() const { return setting != nullptr || flag || !cluster_wide_name(name).empty(); }
 };
 
 Option find_option_by_name(std::string name) {
@@ -110,7 +122,7 @@ Result<Option> parse_option(const std::string& argument) {
                     argument));
   }
   const size_t begin = argument.starts_with("--") ? 2 : 1;
-  const size_t equals = std::min(argument.find('='), argument.size());
+  const size_t equals = std::min(argument.find_first_of("= "), argument.size());
   Option option = find_option_by_name(argument.substr(begin, equals - begin));
   if (equals != argument.size()) option.value = argument.substr(equals + 1);
   if (option.exists()) return option;
@@ -162,76 +174,125 @@ std::string help_entry(std::string_view flag, const std::string& meaning) {
 
 }  // namespace
 
-Result<GivenSettings> GivenSettings::read(std::vector<std::string> arguments) {
+Result<GivenSettings> GivenSettings::read(const std::vector<std::string>& arguments) {
+  auto [flags, redis, errors] = translate_redis_arguments(arguments);
   GivenSettings given;
-  given.arguments_ = std::move(arguments);
+  given.redis_ = std::move(redis);
   FLAGS_config.clear();
-  if (auto read = given.read_arguments(); !read) return wrong(read.error().text);
+  for (std::span<const TranslatedArguments::Argument> rest = flags; !rest.empty();) {
+    const std::string& location = rest.front().location;
+    const Result<> read = given.read_flag(rest);
+    if (read) continue;
+    errors.push_back(location + read.error().text);
+    // The values of a misspelled flag are not reported, because one may be a password.
+    while (!rest.empty() && !rest.front().text.starts_with("--")) rest = rest.subspan(1);
+  }
+  given.read_image_flags();
   given.file_ = FLAGS_config;
-  if (given.file_.empty()) return given;
-  if (auto read = given.read_file(); !read) return wrong(read.error().text);
+  given.read_file(errors);
+  if (!errors.empty()) return wrong(fmt::format("{}", fmt::join(errors, "\n")));
   return given;
 }
 
-Result<> GivenSettings::read_arguments() {
-  for (size_t i = 0; i < arguments_.size(); ++i) {
-    auto option = parse_option(arguments_[i]);
-    if (!option) return wrong(option.error().text);
-    if (option->setting != nullptr && option->setting->kind == SettingSpec::Kind::kSecret) {
-      return wrong(fmt::format(
-          "--{0} cannot be passed as a flag, because command lines are visible to all users of "
-          "this machine; put '{0} = ...' in the --config file, or use --{0}_file",
-          option->name));
+Result<GivenSettings> GivenSettings::read_again() const {
+  GivenSettings given = *this;
+  given.lines_.clear();
+  std::erase_if(given.cluster_wide_,
+                [this](const auto& each) { return !command_line_.contains(each.first); });
+  std::vector<std::string> errors;
+  given.read_file(errors);
+  if (!errors.empty()) return wrong(errors.front());
+  return given;
+}
+
+// Takes one flag, with its value, from the front of `arguments`.
+Result<> GivenSettings::read_flag(std::span<const TranslatedArguments::Argument>& arguments) {
+  const TranslatedArguments::Argument& argument = arguments.front();
+  arguments = arguments.subspan(1);
+  Option option = RAFTKV_TRY(parse_option(argument.text));
+  const SettingSpec* const spec = option.setting;
+  has_own_flags_ |= !argument.translated;
+  if (spec != nullptr && spec->kind == SettingSpec::Kind::kSecret && !argument.translated) {
+    return wrong(fmt::format(
+        "--{0}=... is not accepted, because command lines are visible to all users of this "
+        "machine; use --{0}_file, or Redis's form '--{0} PASSWORD'",
+        option.name));
+  }
+  if (!option.value && option.is_switch()) option.value = "true";
+  if (!option.value) {
+    if (arguments.empty() || arguments.front().translated) {
+      return wrong(fmt::format("--{} requires a value", option.name));
     }
-    if (!option->value && option->is_switch()) option->value = "true";
-    if (!option->value) {
-      if (++i == arguments_.size()) {
-        return wrong(fmt::format("--{} requires a value", option->name));
-      }
-      option->value = arguments_[i];
-    }
-    const auto refused = [&option](std::string_view why) {
-      return wrong(fmt::format("--{}={}: {}", option->name, *option->value, why));
-    };
-    if (option->setting != nullptr) {
-      const auto value = parse_setting(*option->setting, *option->value);
-      if (!value) return refused(value.error().text);
-      command_line_[std::string(option->setting->name)] = *option->value;
-    } else if (gflags::SetCommandLineOption(option->name.c_str(), option->value->c_str()).empty()) {
-      return refused(fmt::format("expected a value of type {}", option->flag->type));
-    }
+    option.value = arguments.front().text;
+    arguments = arguments.subspan(1);
+  }
+  const auto refused = [&option](std::string_view why) {
+    return wrong(fmt::format("--{}={}: {}", option.name, *option.value, why));
+  };
+  if (spec != nullptr) {
+    const auto value = parse_setting(*spec, *option.value);
+    if (!value) return refused(value.error().text);
+    if (redis_.used && !within_limits(*spec, *value))
+      return refused("expected a value " + limits_text(*spec));
+    const bool in_dir = argument.translated && spec->unit == "path";
+    command_line_[option.name] = in_dir ? redis_.in_dir(*option.value) : *option.value;
+    locations_[option.name] = argument.location;
+  } else if (const std::string name = cluster_wide_name(option.name); !name.empty()) {
+    command_line_[name] = cluster_wide_[name] = RAFTKV_TRY(parse_cluster_wide(name, *option.value));
+  } else if (gflags::SetCommandLineOption(option.name.c_str(), option.value->c_str()).empty()) {
+    return refused(fmt::format("expected a value of type {}", option.flag->type));
   }
   return {};
 }
 
-Result<> GivenSettings::read_file() {
-  const auto lines = read_settings_file(file_);
-  if (!lines) return wrong(lines.error().text);
-  for (const SettingLine& line : *lines) {
-    const auto refused = [&](const std::string& why) {
-      return wrong(fmt::format("{}:{}: {}", file_, line.number, why));
-    };
-    const SettingSpec* const spec = find_setting(line.name);
-    if (spec == nullptr) {
-      return refused(
-          fmt::format("unknown setting '{}'{}", line.name, did_you_mean(line.name, false)));
-    }
-    const auto value = parse_setting(*spec, line.value);
-    if (!value) {
-      const bool secret = spec->kind == SettingSpec::Kind::kSecret;
-      return refused(fmt::format("{} = {}: {}", line.name, secret ? "(not shown)" : line.value,
-                                 value.error().text));
-    }
-    if (command_line_.contains(spec->name)) continue;
-    lines_.emplace(spec->name, Line{line.number, line.value});
+// docker/entrypoint.sh passes its flags apart from the user's, because a flag such as --data_dir
+// would otherwise mean that the node does not replace a Redis.
+void GivenSettings::read_image_flags() {
+  const char* const flags = std::getenv("RAFTKV_IMAGE_FLAGS");
+  std::istringstream words(flags == nullptr ? "" : flags);
+  for (std::string word; words >> word;) {
+    if (const auto option = parse_option(word))
+      image_flags_[option->name] = option->value.value_or("");
   }
+}
+
+void GivenSettings::read_file(std::vector<std::string>& errors) {
+  if (file_.empty()) return;
+  const auto lines = read_settings_file(file_);
+  if (!lines) return errors.push_back(lines.error().text);
+  for (const SettingLine& line : *lines) {
+    const Result<> read = read_line(line.name, {line.number, line.value});
+    if (!read) errors.push_back(fmt::format("{}:{}: {}", file_, line.number, read.error().text));
+  }
+}
+
+Result<> GivenSettings::read_line(const std::string& name, const Line& line) {
+  if (const std::string shared = cluster_wide_name(name); !shared.empty()) {
+    const std::string value = RAFTKV_TRY(parse_cluster_wide(shared, line.value));
+    if (!command_line_.contains(shared)) cluster_wide_[shared] = value;
+    return {};
+  }
+  const SettingSpec* const spec = find_setting(name);
+  if (spec == nullptr)
+    return wrong(fmt::format("unknown setting '{}'{}", name, did_you_mean(name, false)));
+  // Redis's configuration file strips quotes, but here they would become part of the password.
+  if (spec->kind == SettingSpec::Kind::kSecret &&
+      line.value.find_first_of(" \t\"'") != std::string::npos) {
+    return wrong(name +
+                 " = (not shown): the password must not contain spaces or quotes; to use such a "
+                 "password, put it in a file and set requirepass_file");
+  }
+  const auto value = parse_setting(*spec, line.value);
+  if (!value) return wrong(fmt::format("{} = {}: {}", name, line.value, value.error().text));
+  if (!command_line_.contains(name)) lines_.emplace(name, line);
   return {};
 }
 
 GivenSettings GivenSettings::with_lines(const std::map<std::string, std::string>& values) const {
   GivenSettings given = *this;
   for (const auto& [name, value] : values) {
-    if (!command_line_.contains(name)) given.lines_[name].value = value;
+    if (command_line_.contains(name)) continue;
+    (find_setting(name) != nullptr ? given.lines_[name].value : given.cluster_wide_[name]) = value;
   }
   return given;
 }
@@ -239,6 +300,14 @@ GivenSettings GivenSettings::with_lines(const std::map<std::string, std::string>
 std::string GivenSettings::text(const SettingSpec& spec) const {
   const auto flag_value = command_line_.find(spec.name);
   if (flag_value != command_line_.end()) return flag_value->second;
+  const auto image_flag = image_flags_.find(spec.name);
+  const bool from_image = image_flag != image_flags_.end();
+  if (!redis_.dir.empty() && &spec == find_setting("data_dir") && !has(spec.name)) {
+    const std::filesystem::path usual =
+        from_image ? std::string_view(image_flag->second) : spec.default_value;
+    return redis_.in_dir(usual.filename());
+  }
+  if (from_image) return image_flag->second;
   const auto line = lines_.find(spec.name);
   if (line != lines_.end()) return line->second.value;
   if (!spec.scales_down) return std::string(spec.default_value);
@@ -249,6 +318,7 @@ std::string GivenSettings::text(const SettingSpec& spec) const {
 std::string GivenSettings::with_location(const std::string& error) const {
   if (!error.starts_with("--")) return error;
   const std::string name = error.substr(2, error.find_first_of("=: ") - 2);
+  if (locations_.contains(name)) return locations_.at(name) + error;
   const auto line = lines_.find(name);
   if (line == lines_.end()) return error;
   return fmt::format("{}:{}: {}", file_, line->second.number, error);
@@ -285,6 +355,11 @@ std::string GivenSettings::help() {
       meaning += fmt::format(" Default: {}.", spec.default_description);
     }
     text += help_entry(fmt::format("{}={}{}", spec.name, spec.default_value, unit), meaning);
+  }
+  text += "\nCluster-wide settings:\n";
+  for (const std::string_view name : SharedSettingValues::names()) {
+    text += help_entry(fmt::format("{}={}", name, SharedSettingValues().text(name)),
+                       std::string(SharedSettingValues::meaning(name)));
   }
   return text;
 }

@@ -1,5 +1,5 @@
-// The settings that a node gets from the command line, and from the file that --config names. If
-// both have a setting, the command line has priority.
+// The settings that a node is given. In order of priority: the command line, a redis.conf, the
+// container image's flags (RAFTKV_IMAGE_FLAGS), and the file that --config names.
 //
 // Unknown names and bad values are errors. Otherwise a node could run without its password because
 // of a spelling mistake.
@@ -12,22 +12,36 @@
 #include <vector>
 
 #include "base/error.h"
+#include "server/settings/redis_arguments.h"
 #include "server/settings/setting_table.h"
 
 namespace raftkv::server {
 
 class GivenSettings {
  public:
-  // Also sets the flags that are not settings. The error is one line. It begins with the file and
-  // the line number if the mistake is in the file.
-  static Result<GivenSettings> read(std::vector<std::string> arguments);
-  // Reads the same arguments and the file again. The file may have changed.
-  Result<GivenSettings> read_again() const { return read(arguments_); }
+  // Values by the names of their settings.
+  using Values = std::map<std::string, std::string, std::less<>>;
+
+  // Also sets the flags that are not settings. The error has one line for each mistake, which
+  // begins with the file and the line number if the mistake is in a file.
+  static Result<GivenSettings> read(const std::vector<std::string>& arguments);
+  // Reads the file of --config again, which may have changed.
+  Result<GivenSettings> read_again() const;
   // The settings that read_again() would return if the file had these values, by name.
   GivenSettings with_lines(const std::map<std::string, std::string>& values) const;
 
   // The given text of the setting, or its default.
   std::string text(const SettingSpec& spec) const;
+  // True if the user, and not the image, has given this setting.
+  bool has(std::string_view name) const {
+    return command_line_.contains(name) || lines_.contains(name);
+  }
+  // The cluster-wide settings, as SharedSettings::exact_text() formats them.
+  const Values& cluster_wide() const { return cluster_wide_; }
+  const RedisOptions& redis() const { return redis_; }
+  // False if there are flags that only RaftKV has, but no directives that only Redis has. Always
+  // true in the image.
+  bool is_redis_style() const { return redis_.used || !has_own_flags_ || !image_flags_.empty(); }
   const std::string& file() const { return file_; }  // empty: none
   // Adds the file and the line number to an error that begins with "--name", if the value of that
   // setting comes from the file.
@@ -45,11 +59,17 @@ class GivenSettings {
     std::string value;
   };
 
-  Result<> read_arguments();
-  Result<> read_file();
+  Result<> read_flag(std::span<const TranslatedArguments::Argument>& arguments);
+  void read_file(std::vector<std::string>& errors);
+  Result<> read_line(const std::string& name, const Line& line);
+  void read_image_flags();
 
-  std::vector<std::string> arguments_;
-  std::map<std::string, std::string, std::less<>> command_line_;  // settings on the command line
+  RedisOptions redis_;
+  bool has_own_flags_ = false;
+  Values command_line_;  // including those of a redis.conf
+  Values locations_;     // of these, as in TranslatedArguments
+  Values image_flags_;
+  Values cluster_wide_;
   std::string file_;
   std::map<std::string, Line, std::less<>> lines_;  // settings that only the file has
 };

@@ -465,11 +465,12 @@ constexpr SettingSpec kSettingSpecs[] = {
      .default_value = "",
      .change = Change::kAtOnce,
      .field = FIELD(requirepass),
-     .meaning = "A password that clients may use, in addition to those in `--requirepass_file`. It "
-                "cannot be passed as a flag, because command lines are visible to all users of a "
-                "machine. Put it in the `--config` file, and make that file unreadable to other "
-                "users. Both settings are ignored once a password has been set directly on the "
-                "`default` user, for example with `CONFIG SET requirepass`."},
+     .meaning =
+         "A password that clients may use, in addition to those in `--requirepass_file`. "
+         "Avoid Redis's `--requirepass PASSWORD`, because other users can see a command line. "
+         "Put the password in the `--config` file, and make that file unreadable to other "
+         "users. Both settings are ignored once a password has been set directly on the "
+         "`default` user, for example with `CONFIG SET requirepass`."},
     {.name = "aclfile",
      .kind = Kind::kText,
      .default_value = "",

@@ -35,7 +35,7 @@ struct SettingSpec {
     kText,
     kPercentiles,   // a text of numbers from 0 to 100
     kOutputLimits,  // a text for OutputLimits::parse()
-    kSecret,        // a text that only the settings file may have, and that is never shown
+    kSecret,        // a text that is never shown
   };
   // When a new value takes effect.
   enum class Change : uint8_t {

@@ -105,14 +105,12 @@ std::string allowed_values_text(const SettingSpec& spec) {
       return "expected true or false";
     case Kind::kChoice:
       return "expected one of: " + choices_text(spec);
-    case Kind::kSecret:
-      return "the password must not contain spaces or quotes; to use such a password, put it in a "
-             "file and set requirepass_file";
     case Kind::kPercentiles:
       return fmt::format("expected up to {} numbers from 0 to 100, such as 50 99 99.9",
                          kPercentilesMax);
     case Kind::kText:
     case Kind::kOutputLimits:
+    case Kind::kSecret:
       break;
   }
   return "expected a string";
@@ -130,18 +128,13 @@ std::string with_unit(const SettingSpec& spec, uint64_t value) {
 }  // namespace
 
 Result<SettingValue> parse_setting(const SettingSpec& spec, std::string_view text) {
-  if (spec.kind == Kind::kText) return std::string(text);
+  if (spec.kind == Kind::kText || spec.kind == Kind::kSecret) return std::string(text);
   if (spec.kind == Kind::kOutputLimits) {
     const auto limits = RAFTKV_TRY(OutputLimits::parse(text));
     return limits.text();
   }
   if (spec.kind == Kind::kPercentiles) {
     if (const auto all = parse_percentiles(text)) return fmt::format("{}", fmt::join(*all, " "));
-  }
-  // A password with blanks or quotes is refused: Redis's config file strips quotes, but here they
-  // would silently become part of the password.
-  if (spec.kind == Kind::kSecret && text.find_first_of(" \t\"'") == std::string_view::npos) {
-    return std::string(text);
   }
   const std::optional<uint64_t> value = parse_number_value(spec, text);
   if (!value) return std::unexpected(allowed_values_text(spec));

@@ -3,6 +3,7 @@
 
 #include "server/command/config/shared_setting.h"
 #include "server/settings/inert_settings.h"
+#include "server/settings/redis_directives.h"
 #include "server/settings/setting_table.h"
 
 namespace raftkv::server {
@@ -31,7 +32,9 @@ constexpr std::string_view kPreface =
 constexpr std::string_view kSharedPreface =
     "\n## Cluster-wide settings\n\n"
     "These settings are replicated: all nodes have the same values, and the values survive "
-    "restarts. They cannot be set with flags or in the file. Change them with `CONFIG SET`, on "
+    "restarts. A single node applies the values in its flags and files at each start. With several "
+    "nodes, those are only the initial values of a new cluster, and a node whose values differ "
+    "from the cluster's logs a warning. Change them with `CONFIG SET`, on "
     "the leader or on the standalone port (`--standalone_listen`).\n\n"
     "| name in `CONFIG` | default | description |\n"
     "| --- | --- | --- |\n";
@@ -92,7 +95,7 @@ std::string settings_markdown() {
     text += fmt::format("| `{}` | {} | {} |\n", setting.name, setting.value,
                         InertSettings::why_inert(setting.name));
   }
-  return text;
+  return text + directives_markdown();
 }
 
 }  // namespace raftkv::server

@@ -65,6 +65,11 @@ def cluster_file(objects):
 
 
 class Template(unittest.TestCase):
+    def test_cluster_wide_settings_can_be_declared(self):
+        done = template(DECLARED | {"settings": {"maxmemory-policy": "allkeys-lru", "lfu_log_factor": 5}})
+        self.assertIn("maxmemory-policy = allkeys-lru", done.stdout, done.stderr)
+        self.assertIn("lfu_log_factor = 5", done.stdout)
+
     def test_the_chart_passes_helm_lint(self):
         done = subprocess.run([HELM, "lint", "--strict", CHART], capture_output=True, text=True)
         self.assertEqual(done.returncode, 0, done.stdout)

@@ -34,6 +34,7 @@ recovery:
   survivor: ""
 
 # Any setting from docs/reference/settings.md, such as `read_mode: lease`. Changes trigger a rolling restart.
+# Cluster-wide settings, such as `maxmemory-policy: allkeys-lru`, are initial values if there are several nodes.
 # The chart manages the settings for names, addresses, secrets and TLS files.
 settings: {}
 

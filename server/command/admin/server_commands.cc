@@ -170,7 +170,7 @@ std::span<const CommandSpec> server_commands() {
        .arguments = kShutdownArguments,
        .remark = "Acknowledged writes are already on disk. A snapshot is taken only "
                  "if it would speed up the next startup, and never with `NOSAVE`. "
-                 "Not allowed on the standalone port (`--standalone_listen`), "
+                 "Not allowed on the standalone port of a cluster with several nodes, "
                  "because clients of that port cannot choose which node they reach.",
        .audited = true},
       {.name = "monitor",

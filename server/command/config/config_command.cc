@@ -262,9 +262,10 @@ std::span<const CommandSpec> config_subcommands() {
        .summary = "Saves changes made with CONFIG SET to the configuration file.",
        .since = "2.8.0",
        .complexity = "O(1)",
-       .remark = "The node must have been started with `--config`. "
-                 "Comments and the order of existing lines are preserved. Not allowed on the "
-                 "standalone port (`--standalone_listen`), because each node has its own file.",
+       .remark =
+           "The node must have been started with `--config`. "
+           "Comments and the order of existing lines are preserved. Not allowed on the "
+           "standalone port of a cluster with several nodes, because each node has its own file.",
        .audited = true},
       help_subcommand("server", "5.0.0"),
   };

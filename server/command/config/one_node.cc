@@ -9,8 +9,9 @@
 namespace raftkv::server {
 
 bool refuse_at_standalone_port(LocalContext& context, std::string_view command) {
-  if (!context.client.standalone) return false;
   const Host& host = context.host;
+  if (!context.client.standalone || (host.cluster.members().size() == 1 && !context.client.proxied))
+    return false;
   const auto self = std::ranges::find(host.cluster.members(), host.cluster.self_id(), &Member::id);
   const std::string own = self == host.cluster.members().end()
                               ? ""

@@ -86,7 +86,8 @@ Result<> PeerTransport::Impl::start() {
                               .purpose = "peers",
                               .flag = "--peer_listen",
                               .tls = &tls_};
-  RAFTKV_TRY(listener_.open(loop_, request, [this](int status) { accept(status); }));
+  if (options_.listens)
+    RAFTKV_TRY(listener_.open(loop_, request, [this](int status) { accept(status); }));
   RAFTKV_CHECK(uv_timer_init(loop_, &timer_) == 0, "libuv can't make a handle");
   timer_.data = this;
   const uint64_t interval_ms = std::max<uint64_t>(
@@ -96,7 +97,8 @@ Result<> PeerTransport::Impl::start() {
   uv_timer_start(
       &timer_, [](uv_timer_t* timer) { static_cast<Impl*>(timer->data)->check(); }, interval_ms,
       interval_ms);
-  open_ = 4;  // the listener, the timer, the dialer and the snapshot channel
+  // The listener, the timer, the dialer and the snapshot channel.
+  open_ = listener_.is_open() ? 4 : 3;
   update_links();
   return {};
 }
@@ -113,7 +115,7 @@ void PeerTransport::Impl::stop(std::function<void()> done) {
   RAFTKV_CHECK(open_ != 0 && !stopping_, "stop() without start(), or twice");
   stopping_ = true;
   done_ = std::move(done);
-  listener_.close([this] { on_handle_closed(); });
+  if (listener_.is_open()) listener_.close([this] { on_handle_closed(); });
   uv_close(reinterpret_cast<uv_handle_t*>(&timer_),
            [](uv_handle_t* handle) { static_cast<Impl*>(handle->data)->on_handle_closed(); });
   for (auto& [id, contact] : contacts_) {

@@ -96,6 +96,7 @@ void StateMachine::restore(LoadedState state) {
   connect_undo_log();
   access_meter_.set_rules(settings_.eviction.access);
   applied_index_ = state.meta.index;
+  has_committed_writes_ = state.meta.index > 1;  // an imported file is the snapshot at index 1
   log_time_us_ = state.meta.time_us;
   access_meter_.set_start(log_time_ms());
   replay_inputs_ = {.time_us = log_time_us_};
@@ -141,6 +142,7 @@ void StateMachine::advance_to(const raft::Entry& entry) {
   RAFTKV_CHECK(entry.index == applied_index_ + 1, "an entry was handed out of order");
   RAFTKV_CHECK(entry.time_us >= log_time_us_, "the log's clock ran backwards");
   applied_index_ = entry.index;
+  has_committed_writes_ |= entry.kind == raft::EntryKind::kCommands;
   users_.applied(entry.index);
   // Starts the idle times of keys at the first entry's time, because imported keys predate the log.
   if (log_time_us_ == 0) access_meter_.set_start(static_cast<data::TimeMs>(entry.time_us / 1000));

@@ -123,6 +123,8 @@ class StateMachine {
   static constexpr char kRefusalMark = '?';
 
   raft::Index applied_index() const { return applied_index_; }
+  // False in a new cluster, including one that has only its imported RDB file.
+  bool has_committed_writes() const { return has_committed_writes_; }
   // Time of the last applied entry.
   uint64_t log_time_us() const { return log_time_us_; }
   data::TimeMs log_time_ms() const { return static_cast<data::TimeMs>(log_time_us_ / 1000); }
@@ -214,6 +216,7 @@ class StateMachine {
   CommandTiming timing_;
   uint64_t (*precise_clock_ns_)();
   raft::Index applied_index_ = 0;
+  bool has_committed_writes_ = false;
   uint64_t log_time_us_ = 0;
   ReplayInputs replay_inputs_;
   data::UndoLog::Position scripts_changed_at_ = 0;

@@ -1,12 +1,8 @@
 """The command line. An error is one line of text, and a refused start changes no files."""
 
-import ctypes
-import fcntl
 import os
 import re
 import signal
-import socket
-import struct
 import subprocess
 import tempfile
 import time
@@ -14,6 +10,7 @@ import unittest
 
 from tests.harness.certificates import Authority
 from tests.harness.cluster import HOST, SERVER, TIME_FACTOR, Cluster, ClusterTestCase, die_with_parent, free_port_base, main, until
+from tests.harness.own_network import enter_own_network
 from tests.harness.ports import port_is_free
 from tests.harness.wire import Connection
 
@@ -502,18 +499,8 @@ class Shutdown(unittest.TestCase):
             self.assertEqual(cluster.call("GET", "log"), b"xx")
 
 
-def raise_loopback():
-    """Starts the loopback device, which is down in a new network namespace."""
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as control:
-        request = struct.pack("16sH14x", b"lo", 0x1 | 0x40)  # IFF_UP | IFF_RUNNING
-        fcntl.ioctl(control, 0x8914, request)  # SIOCSIFFLAGS
-
-
 class WithoutFlags(unittest.TestCase):
     """The default ports may be in use on this machine, so the test runs in a network namespace of its own."""
-
-    CLONE_NEWNET = 0x40000000
-    CLONE_NEWUSER = 0x10000000
 
     def in_own_network(self, body):
         """Runs body() in a child process with its own loopback device. If the machine forbids that, uses this
@@ -522,11 +509,7 @@ class WithoutFlags(unittest.TestCase):
         if pid == 0:
             code = 1
             try:
-                libc = ctypes.CDLL(None, use_errno=True)
-                flags = self.CLONE_NEWNET if os.geteuid() == 0 else self.CLONE_NEWNET | self.CLONE_NEWUSER
-                if libc.unshare(flags) == 0:
-                    raise_loopback()
-                elif not (port_is_free(7001) and port_is_free(17001)):
+                if not enter_own_network() and not (port_is_free(7001) and port_is_free(17001)):
                     raise RuntimeError("no network namespace to be had, and port 7001 or 17001 is occupied")
                 body()
                 code = 0

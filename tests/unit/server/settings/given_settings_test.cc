@@ -64,7 +64,7 @@ TEST_F(GivenSettingsTest, HelpHasAllGroupsAndNoMarkup) {
   const std::string help = GivenSettings::help();
   size_t headings = 0;
   for (size_t at = 0; (at = help.find(":\n  --", at + 1)) != std::string::npos;) ++headings;
-  EXPECT_EQ(headings, 14u);
+  EXPECT_EQ(headings, 15u);
   EXPECT_EQ(help.find('`'), std::string::npos);
   EXPECT_EQ(help.find("]("), std::string::npos);
 }
@@ -111,17 +111,17 @@ TEST_F(GivenSettingsTest, APasswordMayStandInTheFileAndIsNeverShown) {
 }
 
 TEST_F(GivenSettingsTest, AWrongCommandLineGetsASuggestion) {
-  EXPECT_EQ(error_of({"--port=7001"}), "unknown flag --port; did you mean listen (host:port)?");
+  EXPECT_EQ(error_in("port = 7001"), "1: unknown setting 'port'; did you mean listen (host:port)?");
   EXPECT_THAT(error_of({"--max_client=5"}), EndsWith("did you mean maxclients?"));
   EXPECT_THAT(error_of({"--flagfile=x"}), HasSubstr("did you mean config"));
   EXPECT_THAT(error_of({"--cluster_id=x"}), EndsWith("did you mean shard_id?"));
-  EXPECT_THAT(error_of({"--cluster-enabled=yes"}), HasSubstr("it is not needed"));
-  EXPECT_THAT(error_of({"--appendonly", "yes"}), HasSubstr("it is not needed"));
-  EXPECT_THAT(error_of({"redis.conf"}), HasSubstr("--config=FILE"));
+  EXPECT_THAT(error_of({"--cluster-enabled=yes"}), HasSubstr("use --listen"));
+  EXPECT_THAT(error_in("appendonly = yes"), HasSubstr("it is not needed"));
+  EXPECT_THAT(error_of({path_}), HasSubstr("--config=FILE"));
   EXPECT_EQ(error_of({"--zzzzzz"}), "unknown flag --zzzzzz");
-  EXPECT_EQ(error_of({"--timeout"}), "--timeout requires a value");
+  EXPECT_EQ(error_of({"--node_id"}), "--node_id requires a value");
   EXPECT_EQ(error_of({"--timeout=x"}), "--timeout=x: expected an integer from 0 to 2147483647");
-  EXPECT_THAT(error_of({"7001"}), StartsWith("unexpected argument '7001'"));
+  EXPECT_THAT(error_of({"--join", "7001"}), StartsWith("unexpected argument '7001'"));
   const auto given = GivenSettings::read(
       {"--noprotected_mode", "-timeout=3", "--timeout", "4", "--join", "--logtostderr"});
   ASSERT_TRUE(given) << given.error();

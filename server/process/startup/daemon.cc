@@ -1,0 +1,112 @@
+#include "server/process/startup/daemon.h"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <glog/logging.h>
+#include <jemalloc/jemalloc.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <array>
+#include <condition_variable>
+#include <cstring>
+#include <filesystem>
+#include <fstream>
+#include <mutex>
+
+// Null in a build without jemalloc.
+#pragma weak mallctl
+
+namespace raftkv::server {
+namespace {
+
+bool redirect_stream(int stream, const std::string& path, int flags) {
+  const Descriptor file(::open(path.c_str(), flags | O_CLOEXEC, 0600));
+  return file.valid() && ::dup2(file.get(), stream) >= 0;
+}
+
+bool append_stderr_to(const std::string& path) {
+  return redirect_stream(STDERR_FILENO, path, O_WRONLY | O_APPEND | O_CREAT);
+}
+
+}  // namespace
+
+Daemon::Daemon(const RedisOptions& redis)
+    : detaches_(redis.daemonize && !redis.supervised),
+      logs_to_stdout_(redis.used && redis.logfile.empty()),
+      logfile_(redis.in_dir(redis.logfile)),
+      pidfile_(redis.in_dir(redis.pidfile)) {}
+
+Daemon::~Daemon() {
+  if (wrote_pidfile_) ::unlink(pidfile_.c_str());
+}
+
+Result<> Daemon::start(bool restarted) {
+  if (detaches_ && !restarted) RAFTKV_TRY(detach());
+  if (logs_to_stdout_) ::dup2(STDOUT_FILENO, STDERR_FILENO);
+  if (logfile_.empty()) return {};
+  if (!append_stderr_to(logfile_)) {
+    return std::unexpected(
+        fmt::format("could not open the logfile {}: {}", logfile_, std::strerror(errno)));
+  }
+  if (std::error_code unused; std::filesystem::is_regular_file(logfile_, unused)) {
+    log_rotation_ =
+        std::jthread([this](const std::stop_token& stop) { follow_log_rotation(stop); });
+  }
+  return {};
+}
+
+Result<> Daemon::detach() {
+  std::array<int, 2> ends{-1, -1};
+  const pid_t child = ::pipe2(ends.data(), O_CLOEXEC) == 0 ? ::fork() : -1;
+  const Descriptor from_child(ends[0]);
+  parent_ = Descriptor(ends[1]);
+  if (child < 0)
+    return std::unexpected(fmt::format("could not daemonize: {}", std::strerror(errno)));
+  if (child == 0) {
+    ::setsid();
+    // fork() has ended the allocator's background thread (server/allocator.cc).
+    bool enabled = true;
+    if (mallctl != nullptr)
+      mallctl("background_thread", nullptr, nullptr, &enabled, sizeof enabled);
+    return {};
+  }
+  parent_.close();
+  if (char byte = 0; ::read(from_child.get(), &byte, 1) == 1) ::_exit(0);
+  int status = 0;
+  const bool exited = ::waitpid(child, &status, 0) == child && WIFEXITED(status);
+  if (!logfile_.empty()) fmt::print(stderr, "raftkv-server: could not start; see {}\n", logfile_);
+  ::_exit(exited ? WEXITSTATUS(status) : 1);
+}
+
+// Redis opens its log for each line, so its logrotate rules rename the file and send no signal.
+// This has its own thread, because the log's file system may hang.
+void Daemon::follow_log_rotation(const std::stop_token& stop) const {
+  std::mutex mutex;
+  std::unique_lock lock(mutex);
+  std::condition_variable_any timer;
+  while (
+      !timer.wait_for(lock, stop, std::chrono::seconds(1), [&] { return stop.stop_requested(); })) {
+    append_stderr_to(logfile_);
+  }
+}
+
+void Daemon::started() {
+  if (!pidfile_.empty()) {
+    std::error_code unused;
+    const bool written = (std::ofstream(pidfile_) << ::getpid() << '\n').flush().good();
+    // As in Redis, this is not fatal. The path may also be /dev/null, which must stay as it is.
+    PLOG_IF(WARNING, !written) << "could not write the pidfile " << pidfile_;
+    wrote_pidfile_ = written && std::filesystem::is_regular_file(pidfile_, unused);
+    if (wrote_pidfile_) ::chmod(pidfile_.c_str(), 0644);
+  }
+  if (!parent_.valid()) return;
+  redirect_stream(STDIN_FILENO, "/dev/null", O_RDONLY);
+  redirect_stream(STDOUT_FILENO, "/dev/null", O_WRONLY);
+  if (logfile_.empty()) append_stderr_to("/dev/null");
+  std::ignore = ::write(parent_.get(), "", 1);
+  parent_.close();
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,39 @@
+// Redis's directives daemonize, logfile and pidfile. Main thread only.
+#pragma once
+
+#include <string>
+#include <thread>
+
+#include "base/descriptor.h"
+#include "base/error.h"
+#include "server/settings/redis_arguments.h"
+
+namespace raftkv::server {
+
+class Daemon {
+ public:
+  explicit Daemon(const RedisOptions& redis);
+  ~Daemon();  // removes the PID file
+
+  // Call this before any thread starts. With `daemonize`, it returns only in a child process. The
+  // parent exits with 0 once the child has called started(), or else with the child's exit code.
+  // A process that has `restarted` itself is already detached. The error is one line.
+  Result<> start(bool restarted);
+  // Call this once the node has its ports and its data directory, so that a second instance does
+  // not overwrite the PID file of the first.
+  void started();
+
+ private:
+  Result<> detach();
+  void follow_log_rotation(const std::stop_token& stop) const;
+
+  const bool detaches_;
+  const bool logs_to_stdout_;
+  const std::string logfile_;
+  const std::string pidfile_;
+  Descriptor parent_;  // a pipe to the parent that waits for started()
+  bool wrote_pidfile_ = false;
+  std::jthread log_rotation_;
+};
+
+}  // namespace raftkv::server

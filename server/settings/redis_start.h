@@ -1,0 +1,29 @@
+// Decides whether a node stands in for redis-server, and where it then listens. The rules are in
+// docs/operating/replacing-redis.md.
+#pragma once
+
+#include <vector>
+
+#include "base/error.h"
+#include "server/net/sockets.h"
+
+namespace raftkv::server {
+
+struct Config;
+
+// A file in each data directory that a Redis-style start has created. Other directories, such as
+// those of releases 1.0 and 1.1, do not get port 6379 by default.
+inline constexpr char kRedisStyleMarker[] = "/.redis-style";
+
+struct RedisStart {
+  std::vector<ListenRequest> listeners;          // further sockets of the standalone port
+  std::vector<ListenRequest> default_listeners;  // those on 6379 if `port` is not given
+  bool only_standalone = false;                  // the client port and the peer port are closed
+  bool adopts_data = false;                      // the node looks for the data files of Redis
+};
+
+// Sets `config.redis`, and adjusts the settings that depend on it. Call this before the addresses
+// are parsed. It reads the data directory, but changes no file.
+Result<> plan_redis_start(Config& config);
+
+}  // namespace raftkv::server

@@ -1,0 +1,321 @@
+"""raftkv-server in the place of redis-server: arguments, redis.conf, ports and data (docs/operating/replacing-redis.md)."""
+
+import contextlib
+import glob
+import os
+import resource
+import shutil
+import signal
+import socket
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+
+from tests.harness.beside_redis import start_redis
+from tests.harness.certificates import Authority
+from tests.harness.cluster import BUILD_DIR, CLI, HOST, ROOT, SERVER, TIME_FACTOR, Cluster, address_from_outside, die_with_parent, main, until
+from tests.harness.own_network import enter_own_network
+from tests.harness.shards import ShardedCluster
+from tests.harness.wire import Connection, ConnectionLost
+
+READY = "Ready to accept connections"
+SECONDS = 30 * TIME_FACTOR
+
+
+def setUpModule():
+    if not enter_own_network():
+        raise unittest.SkipTest("the default ports need a network namespace")
+
+
+def call(*words, port=6379, host=HOST, login=(), tls=None):
+    with Connection(port if isinstance(port, str) else (host, port), SECONDS, tls) as client:
+        if login:
+            assert client.call("AUTH", *login) == "OK"
+        return client.call(*words)
+
+
+def setting(name, **where):
+    return call("CONFIG", "GET", name, **where)[1].decode()
+
+
+def listening_ports():
+    rows = [line.split() for table in glob.glob("/proc/self/net/tcp*") for line in Path(table).read_text().splitlines()]
+    return {int(row[1].split(":")[1], 16) for row in rows if row[3] == "0A"}
+
+
+class InFolder(unittest.TestCase):
+    def setUp(self):
+        self.home = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.program = [SERVER]
+
+    def write(self, name, *lines):
+        (self.home / name).parent.mkdir(exist_ok=True)
+        (self.home / name).write_text("".join(line + "\n" for line in lines))
+        return name
+
+    def start(self, *words, awaited=READY):
+        log = self.enterContext(tempfile.NamedTemporaryFile())
+        process = subprocess.Popen([*self.program, *words], cwd=self.home, stdout=log, stderr=log, preexec_fn=die_with_parent)
+        self.addCleanup(process.wait)
+        self.addCleanup(process.kill)
+        process.log = Path(log.name).read_text
+        until(lambda: awaited in process.log() or process.poll() is not None, 30, awaited)
+        self.assertIsNone(process.poll(), process.log())
+        return process
+
+    @contextlib.contextmanager
+    def running(self, *words, **options):
+        process = self.start(*words, **options)
+        yield process
+        process.terminate()
+        self.assertEqual(process.wait(SECONDS), 0, process.log())
+
+    def run_to_end(self, *words, **options):
+        output = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
+        return subprocess.run([*self.program, *words], cwd=self.home, timeout=SECONDS, **output, **options)
+
+    def refusal(self, *words, **options):
+        done = self.run_to_end(*words, **options)
+        self.assertNotEqual(done.returncode, 0, done.stdout)
+        self.assertNotIn(READY, done.stdout)
+        return done.stdout
+
+    def leave_redis_data(self, *arguments):
+        """Returns the dump of a Redis that has run in this folder."""
+        port = start_redis(self, ["--dir", str(self.home), *arguments])
+        call("RPUSH", "jobs", "a", os.urandom(100_000), port=port)
+        with self.assertRaises(ConnectionLost):
+            call("SHUTDOWN", "SAVE", port=port)
+        return self.home / "dump.rdb"
+
+
+class Directives(InFolder):
+    def test_files_and_arguments_are_read_as_by_redis(self):
+        self.write("state/10.conf", "MaxClients 70", "timeout 5", "client-output-buffer-limit pubsub 1mb 0 0")
+        conf = self.write(
+            "redis.conf", "# it's a comment", "dir state", "include *.conf", "timeout 6", 'requirepass "open \\x73esame #"', "hz 20",
+            "user reader on '>two words' ~* +get", "client-output-buffer-limit normal 2mb 0 0", "lua-time-limit 7", "read_mode lease",
+        )
+        node = self.start(conf, "--save", "--maxclients", "80", "--maxmemory 100mb", "--slowlog-log-slower-than", "-5")
+        login = {"login": ["open sesame #"]}
+        expected = {"maxclients": "80", "timeout": "6", "maxmemory": str(100 << 20), "busy-reply-threshold": "7", "read_mode": "lease"}
+        self.assertEqual({name: setting(name, **login) for name in expected}, expected)
+        self.assertRegex(setting("client-output-buffer-limit", **login), "normal 2097152 .* pubsub 1048576 ")
+        self.assertIn("NOPERM", call("SET", "x", 1, login=["reader", "two words"]))
+        for port in 6379, 7001:
+            self.assertIn("NOAUTH", call("GET", "x", port=port))
+        self.assertIn("does not rewrite", call("CONFIG", "REWRITE", **login))
+        self.assertTrue((self.home / "state/raftkv-data").is_dir())
+        self.assertIn("are ignored: hz, save\n", node.log())
+        self.assertNotRegex(node.log(), "sesame|two words")
+
+    def test_all_errors_are_reported_together_and_without_passwords(self):
+        lines = [
+            "rename-command CONFIG hunter2", "requirepass hunter2 hunter2", 'requirepass "hunter2', "requirepass=hunter2", "hunter2",
+            "requirpass hunter2", "user x hunter2", "tls-key-file-pass hunter2", "port 65536", "maxclients 0", "maxmemory-policy x",
+            "replicaof a 1", "loadmodule a.so", "cluster-enabled yes", "include redis.conf", "include none", "dir none", "bind a,b",
+        ]
+        said = self.refusal(self.write("redis.conf", *lines), "--requirpass", "hunter2", "--requirpass hunter2", "--sentinel")
+        for number in range(1, len(lines) + 1):
+            self.assertIn(f"redis.conf:{number}: ", said)
+        self.assertEqual(len(said.splitlines()), len(lines) + 3, said)
+        self.assertNotIn("hunter2", said)
+        self.assertEqual(os.listdir(self.home), ["redis.conf"])
+
+    def test_every_directive_of_a_stock_server_is_accepted_with_its_default(self):
+        for program in None, *glob.glob(BUILD_DIR + "/newer_servers/*/bin/redis-server"):
+            with self.subTest(program):
+                words = [word.decode() for word in call("CONFIG", "GET", "*", port=start_redis(self, program=program))]
+                text = "".join(f'{name} "{value}"\n' for name, value in zip(words[::2], words[1::2]))
+                done = self.run_to_end("--check_config", "-", input=text)
+                self.assertEqual(done.returncode, 0, done.stdout)
+
+    def test_a_password_is_hidden_from_ps(self):
+        node = self.start("--requirepass", "--hunter2")
+        self.assertEqual(call("SET", "x", 1, login=["--hunter2"]), "OK")
+        self.assertNotIn("hunter2", Path(f"/proc/{node.pid}/cmdline").read_text() + node.log())
+
+    def test_an_edited_password_applies_unless_another_was_set_at_runtime(self):
+        with self.running("--requirepass", "first"):
+            self.assertEqual(call("ACL", "SETUSER", "app", login=["first"]), "OK")
+        with self.running("--requirepass", "second"):
+            self.assertIn("WRONGPASS", call("AUTH", "first"))
+            self.assertEqual(call("CONFIG", "SET", "requirepass", "third", login=["second"]), "OK")
+        log = self.start("--requirepass", "second", "--user", "app", "off").log()
+        self.assertRegex(log, "'user' directives have no effect.*\n.*requirepass has no effect")
+
+    def test_a_daemon_has_a_pidfile_and_a_logfile_that_can_be_rotated(self):
+        conf = self.write("redis.conf", "bind 127.0.0.1 -::1", "port 6379", "daemonize yes", "pidfile pid", "logfile log")
+        self.assertEqual(self.run_to_end(conf).returncode, 0)
+        pidfile, log = self.home / "pid", self.home / "log"
+        pid = int(pidfile.read_text())
+        self.addCleanup(lambda: pidfile.exists() and os.kill(pid, signal.SIGKILL))
+        self.assertEqual(os.getsid(pid), pid)
+        until(lambda: READY in log.read_text(), 30, READY)
+        self.assertIn("see log", self.refusal(conf))
+        self.assertEqual(int(pidfile.read_text()), pid)
+        log.rename(self.home / "log.1")
+        until(lambda: os.readlink(f"/proc/{pid}/fd/2") == str(log), 30, "the log is reopened")
+        with self.assertRaises(ConnectionLost):
+            call("SHUTDOWN")
+        until(lambda: not pidfile.exists() and "is exiting" in log.read_text(), 30, "a clean exit")
+
+
+class Ports(InFolder):
+    def test_without_arguments_it_is_a_protected_standalone_server(self):
+        node = self.start()
+        self.assertEqual(listening_ports(), {6379, 7001, 8001, 17001})
+        self.assertEqual(setting("cluster-enabled"), "no")
+        if outside := address_from_outside():
+            with Connection((outside, 6379)) as stranger:
+                self.assertIn("DENIED", stranger.read())
+        with self.assertRaises(ConnectionLost):
+            call("SHUTDOWN")
+        self.assertEqual(node.wait(SECONDS), 0)
+
+    def test_instances_differ_only_in_port_and_dir(self):
+        ports = {6379, 7001, 65535}
+        for port in ports:
+            (self.home / str(port)).mkdir()
+            self.start("--port", str(port), "--dir", str(port))
+            self.assertEqual(call("INCR", "x", port=port), 1)
+        self.assertEqual(listening_ports(), ports)
+
+    def test_raftkv_cli_finds_a_node_whose_port_has_changed(self):
+        with self.running("--port", "6380"):
+            call("SET", "x", 1, port=6380)
+        self.start("--port", "6381")
+        for words in ["status"], ["get", "x"], ["export", "--out", "out.rdb"]:
+            done = subprocess.run([CLI, *words, "--nodes", f"{HOST}:6381"], cwd=self.home, capture_output=True, timeout=SECONDS)
+            self.assertEqual(done.returncode, 0, done)
+
+    def test_no_listener_bypasses_bind_or_port_0(self):
+        with self.running("--bind", "127.0.0.2", "-192.0.2.77", "127.0.0.3"):
+            self.assertEqual(listening_ports(), {6379})
+            self.assertEqual([call("INCR", "x", host=f"127.0.0.{i}") for i in (2, 3)], [1, 2])
+            self.assertRaises(ConnectionRefusedError, call, "PING")
+        with self.running("--port", "0", "--unixsocket", "socket"):
+            self.assertEqual(listening_ports(), set())
+            self.assertEqual(call("GET", "x", port=str(self.home / "socket")), b"2")
+        self.assertIn("would not listen anywhere", self.refusal("--port", "0"))
+        self.assertIn("add --listen", self.refusal("--port", "6379", "--cluster_secret_file=secret"))
+
+    def test_only_port_accepts_plaintext_beside_a_tls_port(self):
+        authority = Authority(self.home)
+        pair = authority.issue("node")
+        files = ["--tls-cert-file", pair.cert, "--tls-key-file", pair.key, "--tls-ca-cert-file", authority.cert]
+        self.start("--tls-port", "6380", *files, f"--listen={HOST}:7001")
+        self.assertEqual(call("SET", "x", 1), "OK")
+        self.assertEqual(call("GET", "x", port=6380, tls=authority.context(pair)), b"1")
+        self.assertRaises((OSError, ConnectionLost), call, "PING", port=6380, tls=authority.context())
+        for port in 6380, 7001:
+            self.assertIn("NOTLS", call("PING", port=port))
+
+    def test_a_busy_port_is_fatal_only_if_it_was_given(self):
+        with socket.create_server((HOST, 6379)):
+            self.assertIn("address already in use", self.refusal("--port", "6379"))
+            self.assertEqual(os.listdir(self.home), [], "a running Redis has yet to write its last dump")
+            with self.running(awaited="Continuing without this port") as node:
+                until(lambda: call("SET", "x", 1, port=7001) == "OK", 30, "the client port serves")
+            self.assertNotIn(READY, node.log())
+
+    def test_a_directory_of_another_kind_of_start_gets_no_new_port_unless_asked(self):
+        for words in ["--protected_mode=false"], []:
+            with self.running(*words, awaited="is running release"):
+                self.assertEqual(listening_ports(), {7001, 8001, 17001})
+        self.start("--port", "6379")
+        self.assertEqual(listening_ports(), {6379, 7001, 8001, 17001})
+
+
+class ClusterWideSettings(InFolder):
+    def test_a_single_node_applies_them_at_each_start(self):
+        with self.running("--maxmemory-policy", "allkeys-lru", "--notify-keyspace-events", "Ex"):
+            self.assertEqual([setting("maxmemory-policy"), setting("notify-keyspace-events")], ["allkeys-lru", "xE"])
+            self.assertEqual(call("CONFIG", "SET", "lfu-log-factor", 3), "OK")
+        flag = "--config=" + self.write("raftkv.conf", "maxmemory_policy = volatile-ttl")
+        with self.running(flag):
+            self.assertEqual([setting("maxmemory-policy"), setting("lfu-log-factor")], ["volatile-ttl", "3"])
+            self.assertEqual([call("CONFIG", "SET", "maxmemory-policy", "allkeys-lfu"), call("CONFIG", "REWRITE")], ["OK", "OK"])
+        self.start(flag)
+        self.assertEqual(setting("maxmemory-policy"), "allkeys-lfu")
+
+    def test_in_a_cluster_they_are_only_the_initial_values(self):
+        with Cluster(3, ["--maxmemory-policy=allkeys-lru"]) as cluster:
+            self.assertEqual(setting("maxmemory-policy", port=cluster.wait_leader().port), "allkeys-lru")
+            self.assertEqual(cluster.call("CONFIG", "SET", "maxmemory-policy", "noeviction"), "OK")
+            for node in cluster.nodes:
+                until(lambda: "but the cluster uses 'noeviction'" in node.log_tail(), 30, "each node reports the difference")
+            for from_snapshot in False, True:
+                for node in cluster.nodes if from_snapshot else ():
+                    cluster.wait_caught_up(node)
+                    self.assertEqual(node.call("SAVE"), "OK")
+                cluster.kill_all()
+                cluster.start()
+                self.assertEqual(setting("maxmemory-policy", port=cluster.wait_leader().port), "noeviction")
+
+    def test_all_shards_get_the_initial_values(self):
+        with ShardedCluster(2, nodes=1, flags=["--maxmemory-policy=allkeys-lru"]) as cluster:
+            for shard in cluster.shards.values():
+                until(lambda: setting("maxmemory-policy", port=shard.nodes[0].port) == "allkeys-lru", 30, "the shard has the policy")
+
+
+class ExistingData(InFolder):
+    def test_a_dump_is_imported_once_and_stays_untouched(self):
+        dump = self.leave_redis_data()
+        before = dump.read_bytes()
+        for length in 3, 4:
+            with self.running() as node:
+                self.assertEqual(call("RPUSH", "jobs", "c"), length)
+            self.assertNotIn("is not loaded", node.log())
+        self.assertEqual(dump.read_bytes(), before)
+        dump.touch()
+        with self.running(awaited="dump.rdb is not loaded"):
+            pass
+        shutil.rmtree(self.home / "raftkv-data")
+        self.assertIn("delete dump.rdb.imported", self.refusal())
+        (self.home / "dump.rdb.imported").unlink()
+        self.start()
+        self.assertEqual(call("LLEN", "jobs"), 2)
+
+    def test_a_failed_or_interrupted_import_is_repeated(self):
+        dump = self.leave_redis_data()
+        whole = dump.read_bytes()
+        dump.write_bytes(whole[:-20])
+        self.assertIn("dump.rdb", self.refusal())
+        dump.write_bytes(whole)
+        self.refusal(preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, (90_000, 90_000)))
+        self.assertIn("import pending", (self.home / "raftkv-data/IDENTITY").read_text())
+        dump.rename(self.home / "other.rdb")
+        self.assertIn("dump.rdb", self.refusal())
+        self.start("--dbfilename", "other.rdb")
+        self.assertEqual(call("LLEN", "jobs"), 2)
+
+    def test_append_only_files_are_refused_with_steps_that_work(self):
+        self.leave_redis_data("--appendonly", "yes").unlink()
+        self.assertIn("appendonlydir", self.refusal())
+        self.leave_redis_data("--appendonly", "yes")
+        self.assertIn("mv appendonlydir appendonlydir.old", self.refusal("--appendonly", "yes"))
+        (self.home / "appendonlydir").rename(self.home / "appendonlydir.old")
+        self.start("--appendonly", "yes")
+        self.assertEqual(call("LLEN", "jobs"), 4)
+
+    def test_a_node_with_its_own_data_dir_imports_nothing(self):
+        self.leave_redis_data()
+        for _ in range(2):
+            with self.running("--data_dir=own", "--save", ""):
+                self.assertEqual(call("DBSIZE"), 0)
+
+    def test_the_entrypoint_of_the_image_adopts_a_volume(self):
+        self.leave_redis_data()
+        script = self.write("entrypoint", Path(ROOT, "docker/entrypoint.sh").read_text().replace("/data", str(self.home)))
+        self.program = ["env", f"PATH={os.path.dirname(SERVER)}:{os.environ['PATH']}", "sh", script]
+        with self.running("--log_format=json"):
+            self.assertEqual([call("RPUSH", "jobs", "c"), setting("protected-mode")], [3, "no"])
+        self.start("valkey-server", self.write("redis.conf", "dir ./", "protected-mode yes", "bind 127.0.0.1"))
+        self.assertEqual([call("LLEN", "jobs"), setting("protected-mode")], [3, "yes"])
+        self.assertEqual(listening_ports(), {6379})
+
+
+if __name__ == "__main__":
+    main()
