@@ -1,15 +1,16 @@
 #!/usr/bin/env bash
 # Tests the container image and docker/docker-compose.yml, with Podman instead of Docker. The cluster must serve
 # clients, also after its leader is killed. The killed node must come back by itself, and exit cleanly at the end.
+# The image must also replace those of Redis and Valkey (tests/containers/replace_image_test.py).
 #
 #   scripts/dev/containers.sh [--base IMAGE | --debootstrap] [--built] [--keep]
 #
 #   --base IMAGE    build on this image of Debian 13 instead of the one that docker/Dockerfile names
 #   --debootstrap   build on an image of Debian 13 that is made here, for machines that reach no registry
-#   --built         use the image raftkv:latest as it is
+#   --built         use the images raftkv:latest and raftkv:redis as they are
 #   --keep          leave the cluster running
 #
-# Needs root, and the packages podman podman-compose runc golang-github-containernetworking-plugin-dnsname curl (and
+# Needs root, and the packages podman podman-compose runc golang-github-containernetworking-plugin-dnsname curl npm (and
 # debootstrap). The ports that docker-compose.yml publishes must be free. This is not part of scripts/test.sh,
 # because the build takes minutes.
 set -euo pipefail
@@ -84,8 +85,10 @@ build_image() {
   mkdir -p "$cache"
   say "== The image"
   # Podman's own image format can't hold the health check.
-  podman build --format docker --volume "$cache:/root/.cache/ccache" "${base[@]}" --build-arg DEB_BUILD_OPTIONS=nopgo \
-    -f "$ROOT/docker/Dockerfile" -t raftkv "$ROOT"
+  local build=(podman build --format docker --volume "$cache:/root/.cache/ccache" "${base[@]}" --build-arg DEB_BUILD_OPTIONS=nopgo
+    -f "$ROOT/docker/Dockerfile")
+  "${build[@]}" -t raftkv "$ROOT"
+  "${build[@]}" --target redis -t raftkv:redis "$ROOT"
 }
 
 # within SECONDS ERROR COMMAND...: repeats the command until it succeeds. After so many seconds, fails with ERROR.
@@ -134,6 +137,8 @@ find_leader() {
 }
 
 $built || build_image
+say "== In the place of Redis"
+(exec_python tests.containers.replace_image_test)
 say "== The cluster"
 started=true
 compose up -d >"$work/compose.log" 2>&1 || die "podman-compose: $(tail -n 20 "$work/compose.log")"

@@ -33,10 +33,12 @@ build_image() {
   arch="$(dpkg --print-architecture)"
   packages="$(mktemp -d)"
   cp "$out"/raftkv{,-cli}_"$version+deb13_$arch.deb" "$packages" || die "build the part 'packages' on Debian 13 first"
-  "${engine[@]}" --build-context "packages=$packages" ${RAFTKV_BASE_IMAGE:+--build-arg "BASE=$RAFTKV_BASE_IMAGE"} \
-    --file "$ROOT/docker/Dockerfile" --tag "raftkv:$version" "$ROOT"
+  engine+=(--build-context "packages=$packages" ${RAFTKV_BASE_IMAGE:+--build-arg "BASE=$RAFTKV_BASE_IMAGE"} --file "$ROOT/docker/Dockerfile")
+  "${engine[@]}" --tag "raftkv:$version" "$ROOT"
+  "${engine[@]}" --target redis --tag "raftkv:$version-redis" "$ROOT"
   rm -r "$packages"
   "${engine[0]}" save "raftkv:$version" | gzip >"$out/raftkv-image-$version-$arch.tar.gz"
+  "${engine[0]}" save "raftkv:$version-redis" | gzip >"$out/raftkv-image-$version-redis-$arch.tar.gz"
 }
 
 case "$2" in

@@ -15,7 +15,7 @@ DOCKERFILE = os.path.join(ROOT, "docker", "Dockerfile")
 def health_check():
     """The command, and the seconds that it may take."""
     with open(DOCKERFILE, encoding="utf-8") as file:
-        found = re.search(r"^HEALTHCHECK .*--timeout=(\d+)s.*\\\n +CMD (.*)$", file.read(), re.MULTILINE)
+        found = re.search(r"^HEALTHCHECK .*--timeout=(\d+)s.*\\\n +CMD ((?:.*\\\n)*.*)$", file.read(), re.MULTILINE)
     return found.group(2), int(found.group(1))
 
 
