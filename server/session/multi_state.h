@@ -33,13 +33,19 @@ class MultiState {
     client_.multi_queued = static_cast<int>(specs_.size());
     client_.multi_bytes = commands_.size();
   }
+  // Accounts for a key in a condition of EXEC, which only the leader evaluates.
+  void add_condition(std::string_view key) {
+    if (!slot_) slot_ = key_slot(key);
+    condition_crosses_slots_ |= key_slot(key) != slot_;
+    needs_ |= kNeedsLeader | kNeedsData | kNeedsLoaded | kNeedsSlot;
+  }
   // A command was refused, so EXEC will fail.
   void set_failed() { failed_ = true; }
   // EXEC as the client has spelled it, for MONITOR.
   void set_exec_name(std::string_view name) { exec_name_ = name; }
   std::string_view exec_name() const { return exec_name_; }
   void end() {
-    failed_ = false;
+    failed_ = condition_crosses_slots_ = false;
     needs_ = 0;
     slot_.reset();
     specs_ = std::vector<const CommandSpec*>();
@@ -55,14 +61,14 @@ class MultiState {
   Needs needs() const { return needs_; }  // of all commands together
   std::optional<uint16_t> first_slot() const { return slot_; }
   uint16_t slot() const { return slot_.value_or(0); }  // for a redirect
-  // True if the first keys of two commands have different slots.
+  // True if the first keys of two commands or conditions have different slots.
   bool crosses_slots() const {
     bool crosses = false;
     for_each([&](const CommandSpec& spec, Args args) {
       crosses = first_key_slot(spec, args).value_or(slot()) != slot();
       return !crosses;
     });
-    return crosses;
+    return crosses || condition_crosses_slots_;
   }
   bool any(bool (*holds)(const CommandSpec&)) const {
     return std::ranges::any_of(specs_, [holds](const CommandSpec* spec) { return holds(*spec); });
@@ -79,6 +85,7 @@ class MultiState {
  private:
   ClientState& client_;
   bool failed_ = false;
+  bool condition_crosses_slots_ = false;
   Needs needs_ = 0;
   std::optional<uint16_t> slot_;
   std::vector<const CommandSpec*> specs_;

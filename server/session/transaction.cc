@@ -1,7 +1,10 @@
 #include "server/session/transaction.h"
 
+#include <algorithm>
 #include <utility>
 
+#include "server/command/args/args.h"
+#include "server/command/args/exec_conditions.h"
 #include "server/command/pubsub/handlers.h"
 #include "server/replica/replica.h"
 
@@ -38,6 +41,21 @@ void restore_connection(ClientState& client, const ClientState& before) {
   // If the undone transaction has changed CLIENT TRACKING, the connection is closed. The keys that
   // the client caches are forgotten, and it must not believe that they are still tracked.
   if (client.tracker != before.tracker) client.close_after_reply = true;
+}
+
+// Stops the item if a condition compares a key that is not a string.
+bool conditions_hold(Item& item, Args exec) {
+  return std::ranges::all_of(*parse_exec_conditions(exec), [&](const ExecCondition& condition) {
+    const data::Entry* entry =
+        item.find({item.requester().client.database, exec[condition.key_index]});
+    if (entry == nullptr || !condition.value) return (entry != nullptr) != condition.negated;
+    if (data::type_of(*entry) != data::Type::kString) {
+      item.stop(kWrongType);
+      return false;
+    }
+    data::IntBuffer buffer;
+    return (data::string_of(*entry, buffer) == condition.value) != condition.negated;
+  });
 }
 
 }  // namespace
@@ -101,6 +119,10 @@ Execution Transaction::exec(const CommandSpec& spec, Args args) {
     context_.begin_session_command(spec);
     return context_.fail(spec, "ERR EXEC without MULTI");
   }
+  const std::optional<ExecConditions> conditions = parse_exec_conditions(args);
+  if (!conditions) return refuse_exec(kSyntaxError, spec, args);
+  for (const ExecCondition& condition : *conditions)
+    queued.add_condition(args[condition.key_index]);
   if (!context_.replies.drained() && queued.any(waits_for_replies)) {
     return context_.wait.begin(WaitReason::kDrained);
   }
@@ -142,7 +164,8 @@ Execution Transaction::exec(const CommandSpec& spec, Args args) {
   queued.set_exec_name(args[0]);
   if (queued.any(changes_connection))
     client_before_exec_ = std::make_unique<ClientState>(context_.client);
-  const auto run = [this](Item& item) { run_queued(item); };
+  // `args` is used only before the first script can pause.
+  const auto run = [this, args](Item& item) { run_queued(item, args); };
   const auto answer = [this, &spec](Item& item, const Outcome& outcome) {
     answer_exec(item, outcome, spec);
   };
@@ -151,7 +174,7 @@ Execution Transaction::exec(const CommandSpec& spec, Args args) {
   return Execution::kDone;
 }
 
-void Transaction::run_queued(Item& item) {
+void Transaction::run_queued(Item& item, Args exec) {
   MultiState& queued = context_.multi;
   resp::ReplyWriter reply(item.reply(), context_.client.protocol);
   const bool aborts =
@@ -159,7 +182,7 @@ void Transaction::run_queued(Item& item) {
       watches_.any_key_gone([&item](const DatabaseKeyView& key) { return item.exists(key); });
   if (!watches_.empty()) item.depend_on(0);
   clear_watches();
-  if (aborts) {
+  if (aborts || !conditions_hold(item, exec)) {
     item.depend_on_all();
     return reply.null_array();
   }

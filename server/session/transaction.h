@@ -42,7 +42,7 @@ class Transaction {
  private:
   Execution fail_exec(std::string_view error, const CommandSpec& spec, Args args);
   void show_exec_to_monitors(const CommandSpec& spec, Args args);
-  void run_queued(Item& item);
+  void run_queued(Item& item, Args exec);
   void run_step(Item& item, const CommandSpec& spec, Args args);
   void answer_exec(Item& item, const Outcome& outcome, const CommandSpec& spec);
 

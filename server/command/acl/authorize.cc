@@ -5,6 +5,7 @@
 #include <tuple>
 
 #include "server/command/acl/user.h"
+#include "server/command/args/exec_conditions.h"
 #include "server/command/core/describe.h"
 #include "server/command/pubsub/handlers.h"
 
@@ -29,6 +30,11 @@ uint8_t required_key_rights(const CommandSpec& spec, uint32_t access) {
 
 // Returns the index of the first key that is not permitted; 0 if there is none.
 size_t forbidden_key(const Selector& selector, const CommandSpec& spec, Args args) {
+  if ((spec.flags & kEndsMulti) != 0) {
+    for (const ExecCondition& one : parse_exec_conditions(args).value_or(ExecConditions())) {
+      if (!selector.permits_key(args[one.key_index], kMayRead)) return one.key_index;
+    }
+  }
   if (selector.permits_all_keys() || spec.keys.empty()) return 0;
   struct {
     const Selector& selector;

@@ -54,8 +54,8 @@ struct DataContext {
 
   // Checks that the cluster version allows an option or value that was introduced with `version`.
   // If false, the handler must return without a reply: its changes are rolled back, and the client
-  // gets an error. Call it as soon as the new option is recognized, before any reply that an older
-  // release would not give.
+  // gets an error. Call it exactly where an older release rejects the option with kSyntaxError,
+  // which that release may have stored for RAFT.ONCE.
   [[nodiscard]] bool require_version(uint32_t version) {
     needs_upgrade |= version > databases.cluster_version();
     return !needs_upgrade;
@@ -268,6 +268,7 @@ enum class Propagation : uint8_t {
   kValues,      // the values of the keys that it has changed
   kVerbatim,    // the command itself: Redis 7.0 has it, and each server gets the same result
   kUnblocked,   // its non-blocking form: LPOP for BLPOP
+  kMove,        // MOVE, with a DEL in place of REPLACE
   kTtl,         // the absolute TTL of its key
   kElements,    // the elements that it has changed (data::EditWatcher)
   kLibrary,     // FUNCTION LOAD

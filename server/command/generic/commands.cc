@@ -36,8 +36,10 @@ constexpr ArgDoc kCopyArguments[] = {
     {.name = "destination-db", .type = "integer", .token = "DB", .flags = ArgDoc::kOptional},
     {.name = "replace", .type = "pure-token", .token = "REPLACE", .flags = ArgDoc::kOptional}};
 
-constexpr ArgDoc kMoveArguments[] = {{.name = "key", .type = "key"},
-                                     {.name = "db", .type = "integer"}};
+constexpr ArgDoc kMoveArguments[] = {
+    {.name = "key", .type = "key"},
+    {.name = "db", .type = "integer"},
+    {.name = "replace", .type = "pure-token", .token = "REPLACE", .flags = ArgDoc::kOptional}};
 constexpr ArgDoc kSwapdbArguments[] = {{.name = "index1", .type = "integer"},
                                        {.name = "index2", .type = "integer"}};
 
@@ -338,16 +340,17 @@ std::span<const CommandSpec> generic_commands() {
        .complexity = "O(N), where N is the size of the value",
        .arguments = kCopyArguments},
       {.name = "move",
-       .arity = 3,
+       .arity = -3,
        .flags = kWrite | kFast,
        .keys = one_key(kKeyRw | kKeyAccess | kKeyUpdate),
        .data = generic::move,
-       .propagation = Propagation::kVerbatim,
+       .propagation = Propagation::kMove,
        .group = "generic",
-       .summary = "Moves a key to another database, unless the key already exists there.",
+       .summary = "Moves a key to another database. Only REPLACE overwrites a key there.",
        .since = "1.0.0",
        .complexity = "O(1)",
-       .arguments = kMoveArguments},
+       .arguments = kMoveArguments,
+       .remark = "`REPLACE` is from Valkey 9.2, and requires cluster version 3."},
       {.name = "dump",
        .arity = 2,
        .flags = kReadonly,

@@ -51,12 +51,16 @@ void copy(DataContext& context) {
 
 void move(DataContext& context) {
   const std::string_view key = context.args[1];
+  // Older releases reject any further argument without logging the call.
+  if (context.args.size() > 3 && !context.require_version(3)) return;
   ArgReader in(context.args, 2);
   const uint32_t to = read_database(in, context);
+  const bool replace = in.option("REPLACE");
+  in.expect_end();
   if (to == context.database) in.fail(kSameObject);
   if (in.failed()) return context.reply.error(in.error());
   if (!lookup_write(context, key)) return context.reply.integer(0);
-  if (lookup_write_in(context, to, key)) return context.reply.integer(0);
+  if (lookup_write_in(context, to, key) && !replace) return context.reply.integer(0);
   context.keyspace.rename(key, context.databases.at(to), key);
   context.notify_in(to, EventClass::kNew, "new", key);
   context.notify(EventClass::kGeneric, "move_from", key);

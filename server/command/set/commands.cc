@@ -16,8 +16,10 @@ constexpr ArgDoc kSmoveArguments[] = {{.name = "source", .type = "key"},
 constexpr ArgDoc kSpopArguments[] = {
     {.name = "key", .type = "key"},
     {.name = "count", .type = "integer", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kSismemberArguments[] = {{.name = "key", .type = "key"},
-                                          {.name = "member", .type = "string"}};
+constexpr ArgDoc kSismemberArguments[] = {
+    {.name = "key", .type = "key"},
+    {.name = "member", .type = "string"},
+    {.name = "xx", .type = "pure-token", .token = "XX", .flags = ArgDoc::kOptional}};
 constexpr ArgDoc kSscanArguments[] = {
     {.name = "key", .type = "key"},
     {.name = "cursor", .type = "integer"},
@@ -91,7 +93,7 @@ std::span<const CommandSpec> commands() {
        .complexity = "O(1)",
        .arguments = kKeyArgument},
       {.name = "sismember",
-       .arity = 3,
+       .arity = -3,
        .flags = kReadonly | kFast,
        .keys = one_key(kKeyRo),
        .data = set::sismember,
@@ -99,7 +101,8 @@ std::span<const CommandSpec> commands() {
        .summary = "Checks whether a value is a member of a set.",
        .since = "1.0.0",
        .complexity = "O(1)",
-       .arguments = kSismemberArguments},
+       .arguments = kSismemberArguments,
+       .remark = "With `XX`, returns -1 if the key does not exist, as in Valkey 9.2."},
       {.name = "smismember",
        .arity = -3,
        .flags = kReadonly | kFast,

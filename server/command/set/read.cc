@@ -21,8 +21,14 @@ void scard(DataContext& context) {
 }
 
 void sismember(DataContext& context) {
+  ArgReader in(context.args, 3);
+  const bool reports_absence = in.option("XX");
+  in.expect_end();
+  if (in.failed()) return context.reply.error(in.error());
   const auto set = container_or_reply<Set>(context, context.args[1]);
-  if (set) context.reply.integer(set->has(context.args[2]) ? 1 : 0);
+  if (!set) return;
+  if (reports_absence && set->size() == 0) return context.reply.integer(-1);
+  context.reply.integer(set->has(context.args[2]) ? 1 : 0);
 }
 
 void smismember(DataContext& context) {

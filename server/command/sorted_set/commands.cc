@@ -42,6 +42,8 @@ constexpr ArgDoc kZrangeSortbyArguments[] = {
     {.name = "bylex", .type = "pure-token", .token = "BYLEX"}};
 constexpr ArgDoc kZrangeOffsetCountArguments[] = {{.name = "offset", .type = "integer"},
                                                   {.name = "count", .type = "integer"}};
+constexpr ArgDoc kNullIfAbsent = {
+    .name = "xx", .type = "pure-token", .token = "XX", .flags = ArgDoc::kOptional};
 constexpr ArgDoc kZrangeArguments[] = {
     {.name = "key", .type = "key"},
     {.name = "start", .type = "string"},
@@ -56,10 +58,8 @@ constexpr ArgDoc kZrangeArguments[] = {
      .token = "LIMIT",
      .flags = ArgDoc::kOptional,
      .children = kZrangeOffsetCountArguments},
-    {.name = "withscores",
-     .type = "pure-token",
-     .token = "WITHSCORES",
-     .flags = ArgDoc::kOptional}};
+    {.name = "withscores", .type = "pure-token", .token = "WITHSCORES", .flags = ArgDoc::kOptional},
+    kNullIfAbsent};
 constexpr ArgDoc kZrangestoreArguments[] = {
     {.name = "dst", .type = "key"},
     {.name = "src", .type = "key"},
@@ -75,13 +75,12 @@ constexpr ArgDoc kZrangestoreArguments[] = {
      .token = "LIMIT",
      .flags = ArgDoc::kOptional,
      .children = kZrangeOffsetCountArguments}};
-constexpr ArgDoc kZrevrangeArguments[] = {{.name = "key", .type = "key"},
-                                          {.name = "start", .type = "integer"},
-                                          {.name = "stop", .type = "integer"},
-                                          {.name = "withscores",
-                                           .type = "pure-token",
-                                           .token = "WITHSCORES",
-                                           .flags = ArgDoc::kOptional}};
+constexpr ArgDoc kZrevrangeArguments[] = {
+    {.name = "key", .type = "key"},
+    {.name = "start", .type = "integer"},
+    {.name = "stop", .type = "integer"},
+    {.name = "withscores", .type = "pure-token", .token = "WITHSCORES", .flags = ArgDoc::kOptional},
+    kNullIfAbsent};
 constexpr ArgDoc kZrangebyscoreArguments[] = {
     {.name = "key", .type = "key"},
     {.name = "min", .type = "double"},
@@ -91,7 +90,8 @@ constexpr ArgDoc kZrangebyscoreArguments[] = {
      .type = "block",
      .token = "LIMIT",
      .flags = ArgDoc::kOptional,
-     .children = kZrangeOffsetCountArguments}};
+     .children = kZrangeOffsetCountArguments},
+    kNullIfAbsent};
 constexpr ArgDoc kZrevrangebyscoreArguments[] = {
     {.name = "key", .type = "key"},
     {.name = "max", .type = "double"},
@@ -101,7 +101,8 @@ constexpr ArgDoc kZrevrangebyscoreArguments[] = {
      .type = "block",
      .token = "LIMIT",
      .flags = ArgDoc::kOptional,
-     .children = kZrangeOffsetCountArguments}};
+     .children = kZrangeOffsetCountArguments},
+    kNullIfAbsent};
 constexpr ArgDoc kZrangebylexArguments[] = {{.name = "key", .type = "key"},
                                             {.name = "min", .type = "string"},
                                             {.name = "max", .type = "string"},
@@ -109,7 +110,8 @@ constexpr ArgDoc kZrangebylexArguments[] = {{.name = "key", .type = "key"},
                                              .type = "block",
                                              .token = "LIMIT",
                                              .flags = ArgDoc::kOptional,
-                                             .children = kZrangeOffsetCountArguments}};
+                                             .children = kZrangeOffsetCountArguments},
+                                            kNullIfAbsent};
 constexpr ArgDoc kZrevrangebylexArguments[] = {{.name = "key", .type = "key"},
                                                {.name = "max", .type = "string"},
                                                {.name = "min", .type = "string"},
@@ -117,7 +119,8 @@ constexpr ArgDoc kZrevrangebylexArguments[] = {{.name = "key", .type = "key"},
                                                 .type = "block",
                                                 .token = "LIMIT",
                                                 .flags = ArgDoc::kOptional,
-                                                .children = kZrangeOffsetCountArguments}};
+                                                .children = kZrangeOffsetCountArguments},
+                                               kNullIfAbsent};
 constexpr ArgDoc kZcountArguments[] = {{.name = "key", .type = "key"},
                                        {.name = "min", .type = "double"},
                                        {.name = "max", .type = "double"}};

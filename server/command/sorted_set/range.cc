@@ -16,6 +16,7 @@ struct Query {
   Range range;
   bool from_highest = false;
   bool with_scores = false;
+  bool null_if_absent = false;  // XX
   int64_t offset = 0;
   int64_t limit = -1;  // negative: all
 };
@@ -37,6 +38,7 @@ Query read_query(ArgReader& in, ImpliedRangeOptions preset) {
   std::string_view high = in.word();
   while (in.more()) {
     if (!preset.by && (preset.by = in.keyword(kRanges))) continue;
+    if (!preset.stores && in.flag("XX", query.null_if_absent)) continue;
     if (in.option("LIMIT", 2)) {
       query.offset = in.integer();
       query.limit = in.integer();
@@ -111,6 +113,7 @@ void reply_range(DataContext& context, const ImpliedRangeOptions& preset) {
   if (in.failed()) return context.reply.error(in.error());
   const auto set = container_or_reply<SortedSet>(context, query.key);
   if (!set) return;
+  if (query.null_if_absent && set->size() == 0) return context.reply.null_array();
   const IndexRange range = ranks_of(query, *set);
   context.reply.array(scored_array_length(context.reply, range.count, query.with_scores));
   for_each(*set, range, query.from_highest, [&](const SortedSet::Iterator& at) {

@@ -69,8 +69,14 @@ constexpr ArgDoc kXrevrangeArguments[] = {
 constexpr ArgDoc kStreamsArguments[] = {
     {.name = "key", .type = "key", .flags = ArgDoc::kMultiple},
     {.name = "id", .type = "string", .flags = ArgDoc::kMultiple}};
+constexpr ArgDoc kMaxCount = {
+    .name = "maxcount", .type = "integer", .token = "MAXCOUNT", .flags = ArgDoc::kOptional};
+constexpr ArgDoc kMaxSize = {
+    .name = "maxsize", .type = "integer", .token = "MAXSIZE", .flags = ArgDoc::kOptional};
 constexpr ArgDoc kXreadArguments[] = {
     {.name = "count", .type = "integer", .token = "COUNT", .flags = ArgDoc::kOptional},
+    kMaxCount,
+    kMaxSize,
     {.name = "milliseconds", .type = "integer", .token = "BLOCK", .flags = ArgDoc::kOptional},
     {.name = "streams", .type = "block", .token = "STREAMS", .children = kStreamsArguments}};
 constexpr ArgDoc kXdelArguments[] = {{.name = "key", .type = "key"},
@@ -153,6 +159,8 @@ constexpr ArgDoc kXreadgroupArguments[] = {
      .token = "GROUP",
      .children = kXreadgroupGroupConsumerArguments},
     {.name = "count", .type = "integer", .token = "COUNT", .flags = ArgDoc::kOptional},
+    kMaxCount,
+    kMaxSize,
     {.name = "milliseconds", .type = "integer", .token = "BLOCK", .flags = ArgDoc::kOptional},
     {.name = "min-idle-time", .type = "integer", .token = "CLAIM", .flags = ArgDoc::kOptional},
     {.name = "noack", .type = "pure-token", .token = "NOACK", .flags = ArgDoc::kOptional},

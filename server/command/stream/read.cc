@@ -79,6 +79,7 @@ void xread(DataContext& context) {
   std::vector<Found> found;
   std::set<std::string_view> keys;
   RepeatedBytesBudget repeats;
+  ReadBudget budget = call->budget;
   for (size_t i = 0; i < call->keys.size(); ++i) {
     const data::Entry* entry = lookup_read(context, call->keys[i]);
     if (!type_or_reply(context, entry, Stream::kType)) return;
@@ -86,9 +87,10 @@ void xread(DataContext& context) {
     if (!start) return;
     const auto stream = data::view_of<Stream>(entry);
     const uint64_t newer = stream.count_after(*start);
-    if (newer == 0) continue;
     const uint64_t rank = stream.size() - newer;
-    const uint64_t count = call->count == 0 ? newer : std::min(call->count, newer);
+    const uint64_t count =
+        budget.take(stream, rank, call->count == 0 ? newer : std::min(call->count, newer));
+    if (count == 0) continue;
     found.push_back({call->keys[i], stream, rank, count});
     if (!keys.insert(call->keys[i]).second) repeats.add_entries(stream, rank, count);
   }

@@ -18,6 +18,7 @@ struct StreamReadPlan {
   std::string_view key;
   std::optional<StreamId> pending_after;  // reads pending entries after this ID; nothing: new ones
   uint64_t new_entries = 0;
+  uint64_t pending_max = UINT64_MAX;   // the pending entries that MAXCOUNT and MAXSIZE allow
   std::vector<StreamId> claimed = {};  // taken by CLAIM; returned before the new entries
 };
 
@@ -49,14 +50,15 @@ std::optional<FoundGroup> read_group_or_reply(DataContext& context, std::string_
   return found;
 }
 
-// The entries that are pending for the consumer after this ID, as many as the call asks for.
+// The entries that are pending for the consumer after this ID, as many as the call asks for, and
+// for as long as fits(id) holds.
 std::vector<StreamId> pending_ids(const ReadCall& call, const StreamGroups& groups, uint64_t group,
-                                  uint64_t consumer, StreamId after) {
+                                  uint64_t consumer, StreamId after, const auto& fits) {
   std::vector<StreamId> ids;
   const auto first = data::id_after(after);
   if (!first) return ids;
   for (auto entry = groups.pending(group, consumer, *first); entry; entry.next()) {
-    if (call.count != 0 && ids.size() == call.count) break;
+    if ((call.count != 0 && ids.size() == call.count) || !fits(entry.id())) break;
     ids.push_back(entry.id());
   }
   return ids;
@@ -64,16 +66,27 @@ std::vector<StreamId> pending_ids(const ReadCall& call, const StreamGroups& grou
 
 // The pending entries that CLAIM takes, those that have waited longest first.
 std::vector<StreamId> idle_ids(const DataContext& context, const ReadCall& call,
-                               const FoundGroup& found) {
+                               const FoundGroup& found, ReadBudget& budget) {
   std::vector<StreamId> ids;
   if (!call.claim_idle_ms) return ids;
   for (auto entry = found.stream.groups().pending_by_time(found.group.number);
        skip_deleted(found.stream, entry) && is_idle(context, entry.delivery(), *call.claim_idle_ms);
        entry.next()) {
+    if (budget.is_limited() && !budget.take(found.stream.find(entry.id()))) break;
     ids.push_back(entry.id());
     if (ids.size() == call.count) break;
   }
   return ids;
+}
+
+// Returns how many of the consumer's pending entries after this ID satisfy fits(entry) in a row.
+size_t count_pending(const ReadCall& call, const FoundGroup& found, StreamId after,
+                     const auto& fits) {
+  const StreamGroups groups = found.stream.groups();
+  const auto consumer = groups.find_consumer(found.group.number, call.consumer);
+  if (!consumer) return 0;
+  const auto id_fits = [&](StreamId id) { return fits(found.stream.find(id)); };
+  return pending_ids(call, groups, found.group.number, consumer->number, after, id_fits).size();
 }
 
 // For a call that names a stream again to read its pending entries: adds to `repeats` the entries
@@ -82,13 +95,10 @@ void count_repeats(const ReadCall& call, const FoundGroup& found, StreamId after
                    RepeatedBytesBudget& repeats) {
   const Stream& stream = found.stream;
   repeats.add_entries(stream, stream.size() - stream.count_after(found.group.last_id), taken);
-  const StreamGroups groups = stream.groups();
-  const auto consumer = groups.find_consumer(found.group.number, call.consumer);
-  if (!consumer) return;
-  for (const StreamId id : pending_ids(call, groups, found.group.number, consumer->number, after)) {
-    if (repeats.too_many()) return;
-    repeats.add_entry(stream.find(id));
-  }
+  count_pending(call, found, after, [&](const Stream::Iterator& entry) {
+    repeats.add_entry(entry);
+    return !repeats.too_many();
+  });
 }
 
 // Plans what XREADGROUP returns from each stream, without changing data. A stream read with ">" is
@@ -99,6 +109,7 @@ std::optional<std::vector<StreamReadPlan>> read_plans_or_reply(DataContext& cont
   std::map<std::string_view, uint64_t> taken_of;  // per key: new entries planned so far
   uint64_t name_bytes = 0;
   RepeatedBytesBudget repeats;
+  ReadBudget budget = call.budget;
   for (size_t i = 0; i < call.keys.size(); ++i) {
     const auto found = read_group_or_reply(context, call.keys[i], call.group);
     if (!found || !consumer_name_or_reply(context, *found, call.consumer)) return std::nullopt;
@@ -114,9 +125,11 @@ std::optional<std::vector<StreamReadPlan>> read_plans_or_reply(DataContext& cont
     const bool named_before = taken_of.contains(part.key);
     uint64_t& taken = taken_of[part.key];
     if (call.ids[i] == ">") {
-      part.claimed = idle_ids(context, call, *found);
+      part.claimed = idle_ids(context, call, *found, budget);
       uint64_t wanted = found->stream.count_after(found->group.last_id) - taken;
+      const uint64_t rank = found->stream.size() - wanted;
       if (call.count != 0) wanted = std::min(wanted, call.count - part.claimed.size());
+      wanted = budget.take(found->stream, rank, wanted);
       if (wanted == 0 && part.claimed.empty()) continue;
       if (wanted != 0)
         part.new_entries = new_entries_within_budget(found->stream, wanted, name_bytes);
@@ -124,6 +137,12 @@ std::optional<std::vector<StreamReadPlan>> read_plans_or_reply(DataContext& cont
     } else {
       part.pending_after = id_or_reply(context, call.ids[i]);
       if (!part.pending_after) return std::nullopt;
+      if (budget.is_limited()) {
+        const auto fits = [&](const Stream::Iterator& entry) { return budget.take(entry); };
+        part.pending_max = count_pending(call, *found, *part.pending_after, fits);
+        // An empty list would tell the consumer that nothing is pending.
+        if (part.pending_max == 0 && budget.is_spent()) continue;
+      }
       if (named_before) count_repeats(call, *found, *part.pending_after, taken, repeats);
     }
     if (repeats.too_many()) {
@@ -195,7 +214,10 @@ void read_pending(DataContext& context, const ReadCall& call, const StreamReadPl
   StreamGroups::Editor groups = stream->groups();
   const uint64_t group = groups.find(call.group)->number;
   const uint64_t consumer = groups.find_consumer(group, call.consumer)->number;
-  const std::vector<StreamId> ids = pending_ids(call, groups, group, consumer, *part.pending_after);
+  uint64_t count = 0;
+  const std::vector<StreamId> ids =
+      pending_ids(call, groups, group, consumer, *part.pending_after,
+                  [&](StreamId) { return ++count <= part.pending_max; });
   context.reply.array(ids.size());
   for (const StreamId id : ids) {
     if (const Stream::Iterator entry = stream->find(id)) {
@@ -215,6 +237,7 @@ void read_pending(DataContext& context, const ReadCall& call, const StreamReadPl
 void xreadgroup(DataContext& context) {
   const auto call = parse_read_call(context.args);
   if (!call) return context.reply.error(call.error().text);
+  if (call->budget.is_limited() && !context.require_version(3)) return;
   const auto parts = read_plans_or_reply(context, *call);
   if (!parts) return;
   // Update the consumer's seen-time even if it gets no entries: one that polls is alive.

@@ -50,6 +50,7 @@ constexpr ArgDoc kIncrexAmounts[] = {{.name = "float", .type = "double", .token 
                                      {.name = "integer", .type = "integer", .token = "BYINT"}};
 constexpr ArgDoc kIncrexArguments[] = {
     {.name = "key", .type = "key"},
+    {.name = "condition", .type = "oneof", .flags = ArgDoc::kOptional, .children = kNxOrXx},
     {.name = "increment", .type = "oneof", .flags = ArgDoc::kOptional, .children = kIncrexAmounts},
     {.name = "saturate", .type = "pure-token", .token = "SATURATE", .flags = ArgDoc::kOptional},
     {.name = "lowerbound", .type = "string", .token = "LBOUND", .flags = ArgDoc::kOptional},
@@ -391,7 +392,8 @@ std::span<const CommandSpec> string_commands() {
        .since = "8.8.0",
        .complexity = "O(1)",
        .arguments = kIncrexArguments,
-       .remark = "`BYFLOAT` uses the same arithmetic as `INCRBYFLOAT`."},
+       .remark = "`BYFLOAT` uses the same arithmetic as `INCRBYFLOAT`. `NX` and `XX` are from "
+                 "Valkey 9.2, and require cluster version 3."},
       {.name = "incrbyfloat",
        .arity = 3,
        .flags = kWrite | kDenyOom | kFast,

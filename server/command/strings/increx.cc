@@ -13,6 +13,7 @@ namespace raftkv::server::strings {
 namespace {
 
 struct IncrexCall {
+  std::optional<bool> must_exist;  // true for XX, false for NX
   bool by_float = false;
   std::optional<std::string_view> by;
   std::optional<std::string_view> lower;
@@ -25,8 +26,10 @@ struct IncrexCall {
 
 // No option may come twice.
 IncrexCall read_increx(ArgReader& in) {
+  constexpr Keyword<bool> kExistence[] = {{"NX", false}, {"XX", true}};
   IncrexCall call;
   while (in.more()) {
+    if (!call.must_exist && (call.must_exist = in.keyword(kExistence))) continue;
     if (!call.by && (in.option("BYINT") || in.flag("BYFLOAT", call.by_float))) {
       call.by = in.word();
     } else if (!call.lower && in.option("LBOUND")) {
@@ -100,6 +103,7 @@ class Increx {
     const Number value = entry ? number_of(in, data::string_of(*entry, buffer), "value") : 0;
     if (!fits(value)) in.fail("ERR value cannot be Infinity");
     if (in.failed()) return context_.reply.error(in.error());
+    if (call_.must_exist && *call_.must_exist != (entry != nullptr)) return reply(value, 0);
     const Sum sum = By::add(value, by_);
     const Sum result = std::clamp<Sum>(sum, lower_, upper_);
     if (result != sum && !call_.saturate) return reply(value, 0);
@@ -166,6 +170,7 @@ class Increx {
 void increx(DataContext& context) {
   ArgReader in(context.args, 2);
   const IncrexCall call = read_increx(in);
+  if (call.must_exist.has_value() && !context.require_version(3)) return;
   call.by_float ? Increx<FloatArithmetic>(context, call).run(in)
                 : Increx<IntegerArithmetic>(context, call).run(in);
 }

@@ -8,6 +8,17 @@ namespace raftkv::server {
 namespace {
 
 constexpr CommandFlags kTransactionFlags = kNoScript | kLoading | kStale | kFast | kAllowBusy;
+constexpr ArgDoc kComparedKey[] = {{.name = "key", .type = "string"},
+                                   {.name = "value", .type = "string"}};
+constexpr ArgDoc kExecConditions[] = {
+    {.name = "ifeq", .type = "block", .token = "IFEQ", .children = kComparedKey},
+    {.name = "ifne", .type = "block", .token = "IFNE", .children = kComparedKey},
+    {.name = "absent-key", .type = "string", .token = "NX"},
+    {.name = "existing-key", .type = "string", .token = "XX"}};
+constexpr ArgDoc kExecArguments[] = {{.name = "condition",
+                                      .type = "oneof",
+                                      .flags = ArgDoc::kOptional | ArgDoc::kMultiple,
+                                      .children = kExecConditions}};
 constexpr ArgDoc kWaitArguments[] = {{.name = "numreplicas", .type = "integer"},
                                      {.name = "timeout", .type = "integer"}};
 constexpr ArgDoc kWaitaofArguments[] = {{.name = "numlocal", .type = "integer"},
@@ -28,7 +39,7 @@ std::span<const CommandSpec> transaction_commands() {
        .since = "1.2.0",
        .complexity = "O(1)"},
       {.name = "exec",
-       .arity = 1,
+       .arity = -1,
        .flags = kNoScript | kLoading | kStale | kSkipSlowlog | kNotQueuedInMulti | kEndsMulti,
        .keys = {},
        .session = SessionOperation::kExec,
@@ -36,8 +47,11 @@ std::span<const CommandSpec> transaction_commands() {
        .summary = "Executes the queued commands atomically, unless a watched key has changed.",
        .since = "1.2.0",
        .complexity = "Depends on the queued commands.",
-       .remark = "If a transaction needs too much memory, all of its writes are rolled back. "
-                 "After a leader change, all watched keys are treated as modified."},
+       .arguments = kExecArguments,
+       .remark =
+           "If a transaction needs too much memory, all of its writes are rolled back. "
+           "After a leader change, all watched keys are treated as modified. Accepts the "
+           "conditions of Valkey 9.2: `IFEQ key value`, `IFNE key value`, `NX key` and `XX key`."},
       {.name = "discard",
        .arity = 1,
        .flags = kTransactionFlags | kNotQueuedInMulti,

@@ -197,6 +197,8 @@ void WriteRecorder::send(const DataContext& context) {
       return send_command(context.database, args);
     case Propagation::kUnblocked:
       return send_unblocked(context);
+    case Propagation::kMove:
+      return send_move(context);
     case Propagation::kTtl:
       return for_writers_of(args[1], [&](RecordingWriter& out) {
         KeyPropagator(context, context.database, args[1], out).send_ttl();
@@ -234,6 +236,13 @@ void WriteRecorder::send_unblocked(const DataContext& context) {
     words.push_back(events_.front().key);
   }
   send_command(context.database, words);
+}
+
+void WriteRecorder::send_move(const DataContext& context) {
+  if (events_.empty()) return;
+  const std::string_view deletion[] = {"DEL", context.args[1]};
+  if (context.args.size() > 3) send_command(events_.back().database, deletion);
+  send_command(context.database, context.args.first(3));
 }
 
 // A shard gets the command itself, which costs it what it has cost here. One command for each

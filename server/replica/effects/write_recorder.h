@@ -75,6 +75,7 @@ class WriteRecorder final : private KeyListener, private data::EditWatcher {
   void send(const DataContext& context);
   void send_values(const DataContext& context);
   void send_unblocked(const DataContext& context);
+  void send_move(const DataContext& context);
   void send_elements(const DataContext& context);
   void send_json_to_shard(const DataContext& context);
 

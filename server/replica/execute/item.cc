@@ -300,10 +300,10 @@ size_t Item::expire(size_t limit) {
   return steps;
 }
 
-bool Item::exists(const DatabaseKeyView& key) {
+const data::Entry* Item::find(const DatabaseKeyView& key) {
   used_data_ = true;
   data::Clock clock = clock_;
-  const bool found = state_.keyspace(key.database).find(key.key, clock) != nullptr;
+  const data::Entry* found = state_.keyspace(key.database).find(key.key, clock);
   saw_uncommitted_expiry_ |= clock.unsettled;
   return found;
 }

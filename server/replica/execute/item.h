@@ -97,8 +97,9 @@ class Item {
   // Replies NOPERM and returns true if the call uses a RAFT.ONCE session that another user has
   // opened. The session's cached replies may show keys of that user.
   bool rejects_foreign_session(const CommandSpec& spec, Args args, resp::ReplyWriter& reply);
-  // True if the key exists and has not expired. The reply then waits for uncommitted writes to it.
-  bool exists(const DatabaseKeyView& key);
+  // Null if the key is absent or has expired. The reply then waits for uncommitted writes to it.
+  const data::Entry* find(const DatabaseKeyView& key);
+  bool exists(const DatabaseKeyView& key) { return find(key) != nullptr; }
   // Holds the reply back until all writes executed so far are committed.
   void depend_on_all();
   // Holds the reply back until the changes before `position` in the undo log are committed.

@@ -11,6 +11,7 @@
 #include "resp/translate_reply.h"
 #include "server/command/acl/changes.h"
 #include "server/command/admin/changes_command.h"
+#include "server/command/core/local_text.h"
 #include "server/command/scripting/eval_command.h"
 #include "server/replica/state/state_machine.h"
 
@@ -274,6 +275,12 @@ bool StateMachine::run_wrapped_command(const WrappedCommand& command, DataContex
                         context.random_state};
     carried.pattern_results = context.pattern_results;
     const bool done = run(*spec, carried, caller);
+    // A leader of this release never logs such a call. One of an older release does not know the
+    // option, and has logged the call in order to store its error.
+    if (carried.needs_upgrade && !databases_.undo().recording()) {
+      reply.error(kSyntaxError);
+      return true;
+    }
     context.needs_upgrade = carried.needs_upgrade;
     return done;
   }

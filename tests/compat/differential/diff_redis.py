@@ -287,6 +287,15 @@ command|help command|info command|list
 # Later releases have added arguments to these, or changed their flags.
 CHANGED = b"wait command command|getkeys command|getkeysandflags hscan bitcount xadd xtrim xreadgroup".split()
 CHANGED += b"set bitop geosearch geosearchstore".split()
+# The options of Valkey 9.2 and Redis 8.10, which no reference server has (see recent_options_test.py).
+RECENT_OPTIONS = {
+    b"exec": b"IFEQ IFNE NX XX",
+    b"increx": b"NX XX",
+    b"move": b"REPLACE",
+    **dict.fromkeys(b"xread xreadgroup".split(), b"MAXCOUNT MAXSIZE"),
+    **dict.fromkeys(b"sismember zrange zrevrange zrangebyscore zrevrangebyscore zrangebylex zrevrangebylex".split(), b"XX"),
+}
+CHANGED += RECENT_OPTIONS
 
 
 def pairs_of(values):
@@ -355,6 +364,9 @@ def compare_newer_descriptions(pair):
     for name in ours.keys() & redis.keys():
         pair.sent += 1
         (our_facts, our_tokens), stock = ours[name], [side[name] for side in (redis, valkey) if name in side]
+        if name in RECENT_OPTIONS:
+            our_tokens -= set(RECENT_OPTIONS[name].split())
+            stock = [((-abs(facts[0]), *facts[1:]), tokens) for facts, tokens in stock]
         if all(our_facts != facts for facts, _ in stock):
             pair.report("COMMAND INFO", [], [name], (repr(stock[0][0]).encode(),), (repr(our_facts).encode(),))
         # Both servers take TYPE SLAVE in CLIENT LIST, and describe it only for CLIENT KILL.

@@ -112,6 +112,23 @@ TEST_F(UnfinishedUpgrade, ANewOptionIsRefusedAndUsesUpNoSequenceNumber) {
   EXPECT_EQ(client.call(command), "+OK\r\n");
 }
 
+TEST(ClusterVersion, AReplayStoresTheErrorThatAnOlderLeaderGaveForANewOption) {
+  server::ReplicaOptions options;
+  options.cluster_version_max = 2;
+  test::OneNode node(options, 3);
+  test::Client client(node);
+  const std::string session =
+      std::to_string(std::stoull(client.call("RAFT.SESSION OPEN").substr(1)));
+  const std::string_view call[] = {"RAFT.ONCE", session, "1", "INCREX", "n", "XX"};
+  std::string entry;
+  server::append_command(entry, call, 0);
+  node.depose();
+  node.follow_entry(node.replica().state().log_time_us(), entry);
+  node.settle();
+  node.become_leader();
+  EXPECT_EQ(client.call("RAFT.ONCE " + session + " 1 INCREX n XX"), "-ERR syntax error\r\n");
+}
+
 TEST_F(UnfinishedUpgrade, AScriptMayCatchTheRefusal) {
   EXPECT_EQ(client.call(std::string("EVAL redis.pcall(unpack(ARGV));return(7) 0 ") + kNewCommand),
             ":7\r\n");
