@@ -19,6 +19,8 @@ struct AccessMeterRules {
   // The count falls by one for each period of this length without an access; 0: it never falls
   // (lfu-decay-time).
   uint32_t decay_minutes = 1;
+  // False (LRM): only the creation or a change of a key counts as an access.
+  bool lookups = true;
 };
 
 class AccessMeter {
@@ -76,10 +78,10 @@ struct AccessContext {
 class AccessScope {
  public:
   AccessScope(AccessMeter& meter, TimeMs now, bool lookups)
-      : before_(std::exchange(current_, {&meter, now, lookups})) {}
+      : before_(std::exchange(current_, {&meter, now, lookups && meter.rules().lookups})) {}
   // Inside of another scope: changes only whether lookups count.
   explicit AccessScope(bool lookups) : before_(current_) {
-    current_.lookups = lookups && current_.meter != nullptr;
+    current_.lookups = lookups && current_.meter != nullptr && current_.meter->rules().lookups;
   }
   ~AccessScope() { current_ = before_; }
   AccessScope(const AccessScope&) = delete;

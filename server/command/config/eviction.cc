@@ -21,9 +21,11 @@ constexpr NamedPolicy kPolicies[] = {
     {"volatile-lfu", {Keys::kVolatile, Order::kLfu}},
     {"volatile-random", {Keys::kVolatile, Order::kRandom}},
     {"volatile-ttl", {Keys::kVolatile, Order::kShortestTtl}},
+    {"volatile-lrm", {Keys::kVolatile, Order::kLrm}},
     {"allkeys-lru", {Keys::kAll, Order::kLru}},
     {"allkeys-lfu", {Keys::kAll, Order::kLfu}},
     {"allkeys-random", {Keys::kAll, Order::kRandom}},
+    {"allkeys-lrm", {Keys::kAll, Order::kLrm}},
     {"noeviction", {}},
 };
 

@@ -12,11 +12,14 @@ namespace raftkv::server {
 
 struct EvictionPolicy {
   enum class Keys : uint8_t { kNone, kAll, kVolatile };  // volatile: those with a TTL
-  // Which keys are deleted first.
-  enum class Order : uint8_t { kLru, kLfu, kRandom, kShortestTtl };
+  // Which keys are deleted first. LRM: the least recently modified.
+  enum class Order : uint8_t { kLru, kLrm, kLfu, kRandom, kShortestTtl };
 
   Keys keys = Keys::kNone;
   Order order = Order::kRandom;
+
+  // The first cluster version that has the policy.
+  uint32_t cluster_version() const { return order == Order::kLrm ? 3 : 1; }
 
   friend bool operator==(const EvictionPolicy&, const EvictionPolicy&) = default;
 };

@@ -38,6 +38,7 @@ Result<> set_policy(SharedSettingValues& values, std::string_view text) {
   }
   values.eviction.policy = *policy;
   values.eviction.access.frequency = policy->order == EvictionPolicy::Order::kLfu;
+  values.eviction.access.lookups = policy->order != EvictionPolicy::Order::kLrm;
   return {};
 }
 

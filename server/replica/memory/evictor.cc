@@ -62,6 +62,7 @@ Evictor::Score Evictor::score_of(const data::Entry& entry, data::TimeMs now) con
   const data::AccessMeter& meter = state_.access_meter();
   switch (state_.settings().eviction.policy.order) {
     case Order::kLru:
+    case Order::kLrm:
       return meter.idle_seconds(data::access_of(entry), now);
     case Order::kLfu:
       return -Score{meter.frequency(data::access_of(entry), now)};

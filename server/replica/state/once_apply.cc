@@ -120,6 +120,7 @@ void StateMachine::run_operation(const CommandSpec& spec, DataContext& context) 
         RAFTKV_CHECK(settings_.set(args[i], args[i + 1]),
                      "the log holds a setting that this version does not know; upgrade this node");
       }
+      if (!context.require_version(settings_.eviction.policy.cluster_version())) return;
       access_meter_.set_rules(settings_.eviction.access);
       return context.reply.ok();
     case StateOperation::kChangeUsers:

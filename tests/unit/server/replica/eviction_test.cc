@@ -362,7 +362,8 @@ TEST_F(Eviction, UsageIsWhatObjectReports) {
 TEST_F(Eviction, SettingsAreSharedAndChecked) {
   EXPECT_THAT(client.call("CONFIG SET maxmemory-policy some"),
               HasSubstr("argument(s) must be one of the following: volatile-lru, volatile-lfu, "
-                        "volatile-random, volatile-ttl, allkeys-lru, allkeys-lfu, allkeys-random, "
+                        "volatile-random, volatile-ttl, volatile-lrm, allkeys-lru, allkeys-lfu, "
+                        "allkeys-random, allkeys-lrm, "
                         "noeviction"));
   EXPECT_THAT(client.call("CONFIG SET maxmemory-samples 0"),
               HasSubstr("argument must be between 1 and 2147483647 inclusive"));
