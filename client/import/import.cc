@@ -117,8 +117,10 @@ Result<ImportCheck> check_import(const std::vector<std::string>& paths) {
     SkippedData skipped;
     bool is_aof_base = false;
     bool has_change_rules = false;
+    std::string warning;
     const auto read = read_keys(paths[i], [&](const RdbReader& reader, Item item) {
       shards[i].take(reader, item);
+      warning = reader.warning();
       is_aof_base |= item == Item::kAux && reader.name() == "aof-base" && reader.value() == "1";
       has_change_rules |= item == Item::kAux && reader.name().ends_with(ChangeRule::kSnapshotPart);
       if (item == Item::kModuleData) skipped.add_module(reader.name());
@@ -134,7 +136,8 @@ Result<ImportCheck> check_import(const std::vector<std::string>& paths) {
     check.files.push_back({.path = paths[i],
                            .is_aof_base = is_aof_base,
                            .has_change_rules = has_change_rules,
-                           .unsupported = skipped.text()});
+                           .unsupported = skipped.text(),
+                           .warning = warning});
   }
   for (const auto& [id, files] : clusters) {
     RAFTKV_TRY(share_slots(files, records, check));

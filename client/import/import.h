@@ -55,6 +55,7 @@ struct ImportFile {
   bool is_aof_base = false;       // later writes are in the .incr.aof files beside it
   bool has_change_rules = false;  // which are not imported
   std::string unsupported{};  // data that RaftKV can't hold, as SkippedData::text(); empty: none
+  std::string warning{};      // see RdbReader::warning()
 };
 
 struct ImportCheck {

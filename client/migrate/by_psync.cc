@@ -116,7 +116,10 @@ Result<> PsyncTasks::load(Feed& feed) {
   for (;;) {
     const auto item = reader.next();
     if (!item) return std::unexpected("could not read the source's RDB file: " + item.error().text);
-    if (*item == storage::RdbReader::Item::kEnd) return {};
+    if (*item == storage::RdbReader::Item::kEnd) {
+      if (!reader.warning().empty()) migration_.reporter().warn(std::string(reader.warning()));
+      return {};
+    }
     const bool is_key = *item == storage::RdbReader::Item::kKey ||
                         *item == storage::RdbReader::Item::kUnsupportedKey;
     if (is_key && !(feed.shard.owns(reader.key()) && migration_.target().wants(reader.key())))

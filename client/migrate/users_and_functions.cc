@@ -50,19 +50,42 @@ std::string with_sorted_commands(const std::string& rules) {
   return sorted;
 }
 
-// Reads a reply to ACL LIST, and leaves out words that have no effect.
+// Replaces Valkey's "role=a,b" with the selectors of those roles, which grant the same permissions.
+// An unknown role remains, so that the cluster rejects the user.
+void expand_roles(std::string& rules, const Definitions& roles) {
+  constexpr std::string_view kPrefix = " role=";
+  const size_t begin = rules.find(kPrefix);
+  if (begin == std::string::npos) return;
+  const std::string rule = rules.substr(begin, rules.find(' ', begin + 1) - begin);
+  std::istringstream names(rule.substr(kPrefix.size()));
+  for (std::string name; std::getline(names, name, ',');) {
+    const auto role = roles.find(name);
+    if (role == roles.end() || role->second.empty()) return;
+    const std::string_view all = std::string_view(role->second).substr(1);
+    const std::string_view root = all.substr(0, all.find(" ("));
+    rules += fmt::format(" ({}){}", root, all.substr(root.size()));
+  }
+  rules.erase(begin, rule.size());
+}
+
+// Reads the users in a reply to ACL LIST, and leaves out words that have no effect.
 Definitions parse_acl_list(const Reply& listed) {
   Definitions users;
+  Definitions roles;
   for (const Reply& line : listed.elements) {
     std::istringstream words(line.text);
     std::string name;
-    words >> name >> name;
-    std::string& rules = users[name];
+    std::string kind;
+    words >> kind >> name;
+    std::string& rules = (kind == "role" ? roles : users)[name];
     std::getline(words, rules);
     for (const std::string_view idle : {" sanitize-payload", " skip-sanitize-payload", " alldbs"}) {
       for (size_t at = 0; (at = rules.find(idle)) != std::string::npos;)
         rules.erase(at, idle.size());
     }
+  }
+  for (auto& [name, rules] : users) {
+    expand_roles(rules, roles);
     rules = with_sorted_commands(rules);
   }
   return users;

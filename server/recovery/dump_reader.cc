@@ -81,6 +81,7 @@ class DumpReader {
       LOG(INFO) << (keeps_keys_ ? "read " : "checked ") << 100 * reader.offset() / size << "% of "
                 << options_.file;
     }
+    LOG_IF(WARNING, !reader.warning().empty()) << options_.file << ": " << reader.warning();
     dump_.digest =
         fmt::format("SHA-256 {} at cluster version {}", source.finish(), options_.cluster_version);
     return load_parts();

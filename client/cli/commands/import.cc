@@ -66,6 +66,8 @@ class ImportCommand : public CliCommand {
             file.path));
       }
       if (file.has_change_rules) spare_change_streams(console, file);
+      if (!file.warning.empty())
+        console.err(fmt::format("raftkv-cli import: warning: {}: {}\n", file.path, file.warning));
       if (file.unsupported.empty()) continue;
       if (!plan_.skip_unsupported) {
         return refuse(console, json,

@@ -88,9 +88,9 @@ Result<ReplicationLink::Start> ReplicationLink::request_psync() {
   server_ = std::move(opened);
   // Errors of REPLCONF are ignored: the reply to PSYNC shows whether replication is allowed.
   static_cast<void>(server_->call({"REPLCONF", "capa", "eof", "capa", "psync2"}));
-  // Claim to be Valkey 9.1, which sends a replica only data that its version can load. Redis
+  // Claim to be Valkey 9.2, which sends a replica only data that its version can load. Redis
   // refuses this option, which is harmless.
-  static_cast<void>(server_->call({"REPLCONF", "version", "9.1.0"}));
+  static_cast<void>(server_->call({"REPLCONF", "version", "9.2.0"}));
   const std::string id = position().id;
   server_->connection().bypass_parser();
   server_->connection().append(std::vector<std::string>{

@@ -55,6 +55,7 @@ Result<UserSet> parse_acl_file(std::string_view text,
     };
     const std::vector<std::string_view> words = split_words(line, " \t\r");
     if (words.empty() || words.front().starts_with('#')) continue;
+    if (words.front() == "role") return wrong(kNoRoles);
     if (words.size() < 2 || words.front() != "user") {
       return wrong("should start with user keyword followed by the username");
     }

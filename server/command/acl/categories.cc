@@ -15,8 +15,8 @@ constexpr std::string_view kCategories[] = {
     "blocking", "dangerous",   "connection", "transaction", "scripting", "bloom", "json"};
 
 constexpr std::string_view kUnsupportedCategories[] = {
-    "array", "cms",       "cuckoo",        "search",    "tdigest", "timeseries",
-    "topk",  "vectorset", "cuckoo_filter", "ft_search", "throttle"};
+    "array", "cms",       "cuckoo",        "search",    "tdigest",  "timeseries",
+    "topk",  "vectorset", "cuckoo_filter", "ft_search", "throttle", "pathhash"};
 
 }  // namespace
 

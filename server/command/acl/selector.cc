@@ -67,7 +67,9 @@ Result<> Selector::apply(std::string_view rule, UnknownNamePolicy unknown) {
   } else if (is("resetdbs") || same_word(rule.substr(0, 3), "db=")) {
     return std::unexpected(
         "Restricting a user to specific databases is not supported; use key patterns");
-  } else if (!is("alldbs")) {  // Valkey's word for what each user has here
+  } else if (same_word(rule.substr(0, 5), "role=")) {
+    return std::unexpected(kNoRoles);
+  } else if (!is("alldbs") && !is("resetroles")) {  // Valkey's words for what each user has here
     return std::unexpected(kBadRule);
   }
   return {};

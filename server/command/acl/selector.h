@@ -13,6 +13,9 @@
 
 namespace raftkv::server::acl {
 
+inline constexpr char kNoRoles[] =
+    "Roles are not supported; add the rules of the role to each of its users, in parentheses";
+
 // The result of applying an ACL rule. The error is Redis's reason, without "ERR" or the rule.
 
 // What to do with an ACL rule that names an unknown command or category. A client's rule is

@@ -53,10 +53,12 @@ void apply_idletime_or_freq(DataContext& context, std::string_view key,
                                   : meter->bits_for_idle_time(*given, now));
 }
 
-std::string payload_error_text(const PayloadError& error) {
+std::string payload_error_text(const DataContext& context, const PayloadError& error) {
   if (error.kind == PayloadError::Kind::kFooter)
     return "ERR DUMP payload version or checksum are wrong";
-  if (error.kind == PayloadError::Kind::kFormat) return "ERR Bad data format";
+  if (error.kind == PayloadError::Kind::kFormat ||
+      error.cluster_version > context.databases.cluster_version())
+    return "ERR Bad data format";
   return "ERR RaftKV cannot store keys " + error.text;
 }
 
@@ -73,7 +75,7 @@ void restore_staged(DataContext& context) {
   data::IntBuffer buffer;
   auto value =
       storage::restore_value(data::string_of(*entry, buffer), context.databases.unix_epoch());
-  if (!value) return context.reply.error(payload_error_text(value.error()));
+  if (!value) return context.reply.error(payload_error_text(context, value.error()));
   context.keyspace.set_value(args[1], std::move(*value), data::expiry_of(*entry));
   context.notify(EventClass::kGeneric, "restore", args[1]);
   context.reply.ok();
@@ -110,7 +112,7 @@ void restore(DataContext& context) {
   if (ttl < 0) in.fail(kInvalidTtl);
   if (in.failed()) return context.reply.error(in.error());
   auto value = storage::restore_value(context.args[3], context.databases.unix_epoch());
-  if (!value) return context.reply.error(payload_error_text(value.error()));
+  if (!value) return context.reply.error(payload_error_text(context, value.error()));
   const TimeMs from = options.absolute ? 0 : context.clock.now;
   if (ttl > std::numeric_limits<TimeMs>::max() - from) return context.reply.error(kInvalidTtl);
   // If the expire time has passed already, the old value is removed, and the new one is not stored.

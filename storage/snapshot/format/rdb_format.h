@@ -41,7 +41,8 @@ constexpr Dialect dialect_of(unsigned version) {
 
 enum Opcode : uint8_t {
   kDragonflyKeyFlags = 0xdc,
-  kHashTemplate = 0xf2,  // in Redis 8.10
+  kNoEviction = 0xf1,    // in Redis 8.12: the next key is never evicted (BLESS)
+  kHashTemplate = 0xf2,  // in Redis 8.10; the same byte in Valkey begins a replicated command
   kKeyMetadata = 0xf3,   // in Redis; the same byte in Valkey begins the state of a slot migration
   kSlotInfo = 0xf4,
   kFunction2 = 0xf5,

@@ -87,6 +87,7 @@ std::optional<uint8_t> known_type(uint8_t type, unsigned version) {
       if (type == kTypeHashOfValkey) code |= kForeignType;
       break;
     case rdb::Dialect::kValkey:
+      if (type == kTypePathHash) return kForeignType | type;
       if (type > kSharedMax && type != kTypeHashOfValkey) return std::nullopt;
   }
   const bool known = code == rdb::kTypeString || code == kTypeModule || is_unsupported_type(code) ||

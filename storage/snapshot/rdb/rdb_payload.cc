@@ -111,7 +111,9 @@ std::expected<data::ValueRef, PayloadError> restore_value(std::string_view paylo
   if (input.failed())
     return std::unexpected(PayloadError{PayloadError::Kind::kFormat, input.error().text});
   if (unsupported.empty()) return value;
-  return std::unexpected(PayloadError{PayloadError::Kind::kUnsupported, std::move(unsupported)});
+  const uint8_t code = known_type(static_cast<uint8_t>(payload.front()), version).value_or(0);
+  return std::unexpected(PayloadError{PayloadError::Kind::kUnsupported, std::move(unsupported),
+                                      cluster_version_of_type(code)});
 }
 
 }  // namespace raftkv::storage

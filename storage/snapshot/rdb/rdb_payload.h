@@ -38,7 +38,8 @@ struct PayloadError {
     kUnsupported,  // RaftKV can't hold the value. `text` completes "keys ...": "of type array"
   };
   Kind kind;
-  std::string text;  // what is wrong, for the operator
+  std::string text;              // what is wrong, for the operator
+  uint32_t cluster_version = 1;  // below this one, RESTORE must report kUnsupported as kFormat
 };
 
 // Decodes a DUMP payload, as RESTORE does, after checking its checksum.

@@ -34,6 +34,11 @@ bool RdbReader::header() {
   constexpr size_t kHeaderBytes = 9;
   std::string_view bytes;
   if (!input_.take(bytes, kHeaderBytes, "the header")) return false;
+  if (bytes.starts_with("VCS")) {
+    return input_.fail(0,
+                       "Valkey has compressed the whole file, which is not supported; run CONFIG "
+                       "SET rdbcompression yes on that server, and save the file again");
+  }
   const bool of_valkey = bytes.starts_with("VALKEY");
   const std::string_view magic = of_valkey ? "VALKEY" : "REDIS";
   if (!bytes.starts_with(magic)) {
@@ -98,7 +103,18 @@ bool RdbReader::record(uint8_t opcode, std::optional<Item>& found) {
           input_.offset() - 1,
           "the file was saved while slots were being imported and contains only some of "
           "their keys; save it again after the import has finished");
+    case rdb::kNoEviction:
+      if (rdb::dialect_of(version_) != rdb::Dialect::kRedis) break;
+      warning_ =
+          "keys that BLESS protects from eviction become ordinary keys, which can be evicted";
+      return true;
     case rdb::kHashTemplate:
+      if (rdb::dialect_of(version_) == rdb::Dialect::kValkey) {
+        return input_.fail(
+            input_.offset() - 1,
+            "the file contains commands from a forkless full sync, which are not supported; use a "
+            "file from SAVE, or disable forkless sync on the source");
+      }
       if (rdb::dialect_of(version_) != rdb::Dialect::kRedis) break;
       return read_hash_template(input_, hash_templates_);
     case rdb::kDragonflyKeyFlags:

@@ -1,10 +1,10 @@
 // Reads an RDB file from a stream, in bounded memory. The file was written by RaftKV or by a stock
-// Redis (1 to 8.10), Valkey (up to 9.1), KeyDB or Dragonfly. A later file is read if it holds
+// Redis (1 to 8.12), Valkey (up to 9.2), KeyDB or Dragonfly. A later file is read if it holds
 // nothing new.
 //
 // Data that RaftKV can't hold (a key of a module, an array) is never skipped
 // silently, and no key is returned in part. The reader skips only the access times and counts of
-// keys (LRU, LFU), Dragonfly's flags of keys, the sizes of slots, and containers without elements
+// keys (LRU, LFU), the flags of keys, the sizes of slots, and containers without elements
 // in the files of others.
 #pragma once
 
@@ -67,6 +67,8 @@ class RdbReader {
   uint64_t keys_announced() const { return keys_announced_; }
   uint64_t keys_with_expiry_announced() const { return keys_with_expiry_announced_; }
 
+  // Describes what was read so far and has no effect in RaftKV; empty if there is nothing.
+  std::string_view warning() const { return warning_; }
   unsigned version() const { return version_; }
   uint64_t offset() const { return input_.offset(); }
 
@@ -92,6 +94,7 @@ class RdbReader {
   unsigned version_ = 0;  // 0: the header was not read yet
   bool ended_ = false;
   bool checksum_missing_ = false;
+  std::string_view warning_;
   uint32_t database_ = 0;
   // Of the key that comes next. Other records may stand between the two.
   int64_t next_expiry_ms_ = kNoExpiry;

@@ -68,14 +68,29 @@ bool skip_count_min_sketch(RdbInput& in) {
          skip_fields(in, "l") && in.skip(width * depth * 8, kSkippedValue);
 }
 
+bool skip_path_hash(RdbInput& in) {
+  uint64_t paths = 0;
+  if (!in.length(paths, kSkippedValue)) return false;
+  while (paths != 0 && skip_fields(in, "s") && skip_list(in, "ss")) --paths;
+  return paths == 0;
+}
+
 struct UnsupportedType {
   uint8_t code;
   std::string_view name;
   bool (*skip)(RdbInput& in);
+  uint32_t cluster_version = 1;
 };
 
 constexpr UnsupportedType kUnsupportedTypes[] = {
     {28, "array", skip_array},
+    {33, "Roaring bitmap", [](RdbInput& in) { return skip_fields(in, "ls"); }, 3},
+    {34, "set with per-member TTLs", [](RdbInput& in) { return skip_fields(in, "8s"); }, 3},
+    {35, "set with per-member TTLs",
+     [](RdbInput& in) { return skip_fields(in, "8") && skip_list(in, "ls"); }, 3},
+    {36, "GCRA rate limiter", [](RdbInput& in) { return skip_fields(in, "l"); }, 3},
+    // Valkey's
+    {kForeignType | kTypePathHash, "path hash", skip_path_hash, 3},
     // Dragonfly's
     {kForeignType | 30, "JSON", [](RdbInput& in) { return skip_fields(in, "s"); }},
     {kForeignType | 33, "Bloom filter",
@@ -123,6 +138,11 @@ bool skip_key_metadata(RdbInput& in) {
 
 bool is_unsupported_type(uint8_t code) {
   return find_unsupported_type(code) != nullptr;
+}
+
+uint32_t cluster_version_of_type(uint8_t code) {
+  const UnsupportedType* type = find_unsupported_type(code);
+  return type != nullptr ? type->cluster_version : 1;
 }
 
 bool skip_unsupported_value(uint8_t code, RdbInput& in, std::string& what) {

@@ -9,8 +9,12 @@
 
 namespace raftkv::storage {
 
+inline constexpr uint8_t kTypePathHash = 23;  // in Valkey 9.2
+
 // `code`: see known_type().
 bool is_unsupported_type(uint8_t code);
+// The first cluster version at which RESTORE recognizes the type.
+uint32_t cluster_version_of_type(uint8_t code);
 // Skips a value of such a type, and sets `what` (see ValueInput::unsupported).
 [[nodiscard]] bool skip_unsupported_value(uint8_t code, RdbInput& in, std::string& what);
 
