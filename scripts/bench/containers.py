@@ -64,11 +64,11 @@ def supported(rows, peer):
 def memory(flags, loads="", peer=None):
     """The memory that a string key or an element of a container takes, in RaftKV and in the peer.
 
-    Both servers load the same RDB file. The used_memory of a server without data is subtracted."""
+    Both servers load the same RDB file. The allocated memory of a server without data is subtracted."""
 
     def used(server):
         with server:
-            return int(info(server, "memory")["used_memory"])
+            return int(info(server, "memory")["allocator_allocated" if isinstance(server, RaftKV) else "used_memory"])
 
     shapes = {"a million in one": large, f"{SMALL:,} of {SMALL_SIZE}": small}
     rows = {f"string of {size} bytes": strings(size) for size in (16, 100)}

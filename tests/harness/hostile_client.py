@@ -376,7 +376,7 @@ class Round:
         leader.call("SCRIPT", "FLUSH", timeout=60)
         for node in self.cluster.nodes:
             self.cluster.wait_caught_up(node)
-            rest = lambda node=node: int(node.info("memory")["used_memory"])
+            rest = lambda node=node: int(node.info("memory")["allocator_allocated"])
             try:
                 until(lambda: rest() < REST_MAX, 30, "memory comes back")
             except TimeoutError as error:

@@ -74,7 +74,11 @@ void write_info_memory(const InfoSource& source, InfoText& text) {
   const Host& host = source.host;
   const uint64_t dataset = dataset_stats(host).memory_used;
   const ProcessMemory memory = process_memory();
-  const uint64_t used = std::max<uint64_t>(memory.allocated, dataset);
+  const MemoryStats memory_stats = host.dataset.memory();
+  const uint64_t clients = host.clients.buffers().total;
+  // Monitors compare this with maxmemory, so it excludes the log's cache and buffers.
+  const uint64_t used = memory.at_start + std::max(memory_stats.counted, dataset) + clients;
+  const uint64_t allocated = std::max(memory.allocated, used);
   const uint64_t resident = memory.resident;
   const uint64_t peak = std::max(used, memory.resident_peak);
 
@@ -97,19 +101,18 @@ void write_info_memory(const InfoSource& source, InfoText& text) {
   text.field("number_of_libraries", scripts.libraries);
   text.bytes("maxmemory", host.settings.numbers().memory_max_bytes);
   text.field("maxmemory_policy", setting_value(host, "maxmemory-policy"));
-  const MemoryStats memory_stats = host.dataset.memory();
   text.bytes("maxmemory_of_members", memory_stats.smallest_maxmemory);
   text.field("allocator_allocated", memory.allocated);
   text.field("allocator_active", memory.active);
   text.field("allocator_resident", memory.mapped);
   text.field("allocator_frag_bytes", memory.active - std::min(memory.active, memory.allocated));
   text.ratio("mem_fragmentation_ratio",
-             used == 0 ? 0 : static_cast<double>(resident) / static_cast<double>(used));
+             allocated == 0 ? 0 : static_cast<double>(resident) / static_cast<double>(allocated));
   text.field("mem_fragmentation_bytes",
-             static_cast<int64_t>(resident) - static_cast<int64_t>(used));
-  text.field("mem_not_counted_for_evict", used - std::min(used, memory_stats.counted));
+             static_cast<int64_t>(resident) - static_cast<int64_t>(allocated));
+  text.field("mem_not_counted_for_evict", used - memory_stats.counted);
   text.field("mem_retained_values", memory_stats.retained);
-  text.field("mem_clients_normal", host.clients.buffers().total);
+  text.field("mem_clients_normal", clients);
   text.field("mem_clients_slaves", 0);
   text.field("mem_allocator", allocator_name());
   text.field("active_defrag_running", memory_stats.defragmenting ? 1 : 0);

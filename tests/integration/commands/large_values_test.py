@@ -88,7 +88,7 @@ class LargeValues(OneNode):
 
     def test_idle_connections_give_their_memory_back(self):
         def used():
-            return int(self.node.info("memory")["used_memory"])
+            return int(self.node.info("memory")["allocator_allocated"])
 
         self.grow("big", MB)
         # Each I/O thread keeps up to six buffers of 128 KiB for its batches, however many connections it has.

@@ -52,6 +52,14 @@ class InfoAndConfig(ClusterTestCase):
         self.assertGreaterEqual(min(self.number("total_reads_processed"), self.number("total_writes_processed")), 7)
         self.assertLessEqual(self.number("used_memory_startup"), self.number("used_memory"))
 
+    def test_used_memory_follows_the_data_and_not_the_log(self):
+        client = self.connect()
+        before = self.number("used_memory")
+        for number in range(2000):
+            client.send("SET", f"overwritten:{number % 200}", "v" * 10_000)
+        self.assertEqual({client.read() for _ in range(2000)}, {"OK"})
+        self.assertIn((self.number("used_memory") - before) >> 20, range(1, 6))
+
     def test_info_shows_the_buffers_of_clients(self):
         client = self.connect()
         client.send_raw(b"*2\r\n$4\r\nECHO\r\n$500000\r\n" + b"x" * 400_000)
