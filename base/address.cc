@@ -1,6 +1,8 @@
 #include "base/address.h"
 
+#include <arpa/inet.h>
 #include <fmt/format.h>
+#include <strings.h>
 
 #include <algorithm>
 
@@ -27,6 +29,24 @@ std::string Address::to_string() const {
 bool is_host(std::string_view text) {
   return !text.empty() && text.size() <= kHostBytesMax &&
          std::ranges::all_of(text, is_host_character);
+}
+
+bool is_wildcard_host(std::string_view host) {
+  return host.empty() || host == "0.0.0.0" || host == "::" || host == "*";
+}
+
+bool is_loopback_name(const std::string& host) {
+  const std::string v6 = host.contains(':') ? host.substr(0, host.find('%')) : "::ffff:" + host;
+  in6_addr address{};
+  if (inet_pton(AF_INET6, v6.c_str(), &address) != 1)
+    return strcasecmp(host.c_str(), "localhost") == 0;
+  return IN6_IS_ADDR_LOOPBACK(&address) ||
+         (IN6_IS_ADDR_V4MAPPED(&address) && address.s6_addr[12] == IN_LOOPBACKNET);
+}
+
+bool is_reachable_from(const std::string& host, const std::string& from) {
+  if (is_loopback_name(host)) return is_loopback_name(from) || is_wildcard_host(from);
+  return !is_wildcard_host(host);
 }
 
 Result<Address> parse_address(std::string_view text) {

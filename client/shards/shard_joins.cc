@@ -99,6 +99,23 @@ Result<> check_same_version(const ShardAdmin& group, const ShardAdmin& model) {
                   group.report().cluster_version, model.number(), version, version));
 }
 
+// A single node may have been started with an address that works only on its own machine.
+Result<> check_addresses(const ShardAdmin& one, const ShardAdmin& other) {
+  for (const auto& [group, from] : {std::pair(&one, &other), std::pair(&other, &one)}) {
+    const ShardNode& remote = from->report().self.leader_node();
+    for (const ShardNode& node : group->report().self.nodes) {
+      if (is_reachable_from(node.client_host, remote.client_host) &&
+          is_reachable_from(node.peer_host, remote.peer_host))
+        continue;
+      return group->error(fmt::format(
+          "has a wildcard or loopback address, which other shards cannot reach; first run "
+          "'raftkv-cli members update --id {} --client HOST:PORT --peer HOST:PORT' on that shard",
+          node.id));
+    }
+  }
+  return {};
+}
+
 Result<> check_empty(const ShardAdmin& group) {
   if (group.report().keys == 0) return {};
   return group.error(
@@ -327,6 +344,7 @@ Result<JoinReport> found_cluster(RaftGroups& groups, JoinOptions options) {
   for (ShardAdmin& group : groups) {
     RAFTKV_TRY(check_compatible(group, source));
     RAFTKV_TRY(check_same_version(group, source));
+    RAFTKV_TRY(check_addresses(group, source));
     list_cluster(topology, group);
     if (restores) describe_data(group, slots, report);
   }
@@ -428,6 +446,7 @@ Result<std::string> check_new_shard(ShardAdmin& group, ShardAdmin& first, const 
   RAFTKV_TRY(check_slots_divisible(first));
   RAFTKV_TRY(check_compatible(group, first));
   RAFTKV_TRY(check_same_version(group, first));
+  RAFTKV_TRY(check_addresses(group, first));
   if (!force && group.record().number == 0) RAFTKV_TRY(check_nothing_overwritten(group, first));
   return first.record().is_alone() ? check_programs_ready(first, force) : "";
 }

@@ -70,7 +70,7 @@ Response admit(const JoinHandler& self, const NodeDescription& asker) {
   added.id = UsedIds(self.membership).first_free(self.membership);
   added.promote = !asker.stays_learner;
   added.mark = new_member_mark(self.status.term, self.status.last);
-  if (std::string conflict = address_conflict(others, added); !conflict.empty()) {
+  if (std::string conflict = obstacle_to_adding(others, added); !conflict.empty()) {
     return make_result(self, JoinVerdict::kWait, std::move(conflict));
   }
   changes.push_back({.kind = raft::MemberChange::Kind::kAddLearner,

@@ -394,6 +394,7 @@ OwnFindings diagnose_own_shard(const ClusterStatus& cluster) {
     const std::vector<Finding> missing = diagnose_missing_members(cluster, quorum);
     all.insert(all.begin(), missing.begin(), missing.end());
   }
+  diagnose_addresses(cluster, all);
   if (lack) all.insert(all.begin(), *lack);
   return {.all = std::move(all), .spare = spare, .serves = !lack};
 }

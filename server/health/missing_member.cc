@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cctype>
 
+#include "base/address.h"
 #include "server/health/rules.h"
 
 namespace raftkv::server {
@@ -130,6 +131,32 @@ std::optional<Finding> known_cause(const ClusterStatus& cluster, const MemberSta
   if (reports && member.report->disk_full)
     return unwritable_disk_finding(member.id, *member.report, /*leads=*/false);
   return std::nullopt;
+}
+
+void diagnose_addresses(const ClusterStatus& cluster, std::vector<Finding>& all) {
+  for (const MemberStatus& member : cluster.members) {
+    const auto client = parse_address(member.address);
+    const auto peer = parse_address(member.peer_address);
+    const auto cannot_reach = [&](const MemberStatus& other) {
+      if (other.id == member.id && other_shards(cluster).empty()) return false;
+      const auto host_of = [](const std::string& text) {
+        return parse_address(text).value_or(Address()).host;
+      };
+      return !is_reachable_from(client->host, host_of(other.address)) ||
+             !is_reachable_from(peer->host, host_of(other.peer_address));
+    };
+    if (!client || !peer || std::ranges::none_of(cluster.members, cannot_reach)) continue;
+    // This comes first, because it explains why other members are silent.
+    all.insert(
+        all.begin(),
+        {Severity::kWarning, Rule::kMemberAddress, member.id,
+         fmt::format("{} is registered as {} for clients and {} for peers. Other machines cannot "
+                     "connect to a wildcard or loopback address.",
+                     node_name(member.id), member.address, member.peer_address),
+         fmt::format("Register the network address of its machine: {} --id {} --client HOST:PORT "
+                     "--peer HOST:PORT",
+                     members_command(cluster, "update"), member.id)});
+  }
 }
 
 Finding silent_member_finding(const ClusterStatus& cluster, const MemberStatus& member) {

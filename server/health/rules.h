@@ -17,6 +17,8 @@ void diagnose_member(const ClusterStatus& cluster, const MemberStatus& member,
                      std::vector<Finding>& all);
 // Adds the findings that follow from comparing the members.
 void compare_members(const ClusterStatus& cluster, std::vector<Finding>& all);
+// Adds the findings about members whose addresses work only on their own machine.
+void diagnose_addresses(const ClusterStatus& cluster, std::vector<Finding>& all);
 // Adds the findings about this shard's place among the others. There are none if it is alone.
 void diagnose_shards(const ClusterStatus& cluster, std::vector<Finding>& all);
 // Adds the findings about other shards that are silent or outdated.

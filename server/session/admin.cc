@@ -190,7 +190,7 @@ BegunAdmin begin_add(Replica& replica, Args args) {
                     "and a lower ID, such as {}",
                     member->id, free_id));
   }
-  if (const std::string conflict = address_conflict(replica.members().all(), *member);
+  if (const std::string conflict = obstacle_to_adding(replica.members().all(), *member);
       !conflict.empty()) {
     return admin_error("ERR " + conflict);
   }

@@ -137,10 +137,6 @@ std::optional<Address> shown_master(const Host& host, const ClientState& client)
   return view.has_leader ? Address{view.leader()->host, view.leader()->port} : Address{};
 }
 
-bool is_wildcard_host(std::string_view host) {
-  return host.empty() || host == "0.0.0.0" || host == "::" || host == "*";
-}
-
 ClusterView view_cluster(const Host& host, const ClientState& client) {
   const raft::Status status = host.cluster.raft_status();
   const MembershipState self = host.cluster.membership().self;

@@ -57,9 +57,6 @@ std::vector<ClusterView> view_shards(const Host& host, const ClientState& client
 // leader is known. Nothing if they call it a master.
 std::optional<Address> shown_master(const Host& host, const ClientState& client);
 
-// True for a wildcard address, such as "0.0.0.0".
-bool is_wildcard_host(std::string_view host);
-
 // "127.0.0.1:7001"
 std::string client_address(const ClusterViewNode& node);
 

@@ -12,8 +12,9 @@ constexpr std::string_view kMarkPrefix = "mark=";
 constexpr std::string_view kNamePartPrefix = ";name=";
 constexpr std::string_view kIncarnationPartPrefix = ";incarnation=";
 
-bool is_any_address(std::string_view host) {
-  return host == "0.0.0.0" || host == "::";
+bool can_reach(const Member& from, const Member& to) {
+  return is_reachable_from(to.client_host, from.client_host) &&
+         is_reachable_from(to.peer_host, from.peer_host);
 }
 
 // Parses the ";promote;mark=..." suffix of a member's context into `member`. Other parts go to
@@ -144,7 +145,7 @@ std::string address_conflict(const std::vector<Member>& others, const Member& me
                        wanted[0].to_string());
   }
   for (const Address& endpoint : wanted) {
-    if (is_any_address(endpoint.host)) {
+    if (is_wildcard_host(endpoint.host)) {
       return fmt::format("{} is not an address that other nodes can connect to",
                          endpoint.to_string());
     }
@@ -153,6 +154,26 @@ std::string address_conflict(const std::vector<Member>& others, const Member& me
       if (endpoint == client_endpoint(other) || endpoint == peer_endpoint(other)) {
         return fmt::format("{} is already used by node {}", endpoint.to_string(), other.id);
       }
+    }
+  }
+  return "";
+}
+
+std::string obstacle_to_adding(const std::vector<Member>& others, const Member& member) {
+  if (std::string conflict = address_conflict(others, member); !conflict.empty()) return conflict;
+  for (const Member& other : others) {
+    if (!can_reach(member, other)) {
+      return fmt::format(
+          "the new node and its clients cannot reach node {0} at {1} and {2}; first run "
+          "'raftkv-cli members update --id {0} --client HOST:PORT --peer HOST:PORT' with the "
+          "network addresses of its client port and peer port (see docs/operating/growing.md)",
+          other.id, client_endpoint(other).to_string(), peer_endpoint(other).to_string());
+    }
+    if (!can_reach(other, member)) {
+      return fmt::format(
+          "node {} and its clients cannot reach the new node at a loopback address; use the "
+          "network address of the new node's machine",
+          other.id);
     }
   }
   return "";

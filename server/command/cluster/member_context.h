@@ -53,6 +53,9 @@ raft::Membership bootstrap_membership(const std::vector<Member>& members);
 // Returns why `member` must not join `others`: its addresses are taken, or other nodes can't reach
 // them. Empty if there is no conflict.
 std::string address_conflict(const std::vector<Member>& others, const Member& member);
+// Like address_conflict(), but `member` and `others` must also be able to reach each other. This is
+// not required when a member moves, because members leave the loopback address one at a time.
+std::string obstacle_to_adding(const std::vector<Member>& others, const Member& member);
 
 // "stable", "joint" (from one set of voters to another), "changing" (not committed yet)
 const char* membership_phase_text(const MembershipStatus& membership);

@@ -161,7 +161,8 @@ class EditedFlags(unittest.TestCase):
     def test_settings_that_lock_out_the_stored_members_fail_the_start(self):
         with Cluster(1) as cluster:
             node = cluster.nodes[0]
-            self.assertEqual(cluster.call("RAFT.MEMBERS", "ADD", 2, "198.51.100.2:7001", "198.51.100.2:17001"), "OK")
+            self.assertEqual(cluster.call("RAFT.MEMBERS", "ADD", 2, "127.0.0.1:1", "127.0.0.1:2"), "OK")
+            self.assertEqual(cluster.call("RAFT.MEMBERS", "UPDATE", 2, "198.51.100.2:7001", "198.51.100.2:17001"), "OK")
             node.terminate()
             password = password_flag(cluster)
             for left_out, said in (("--cluster=", "would listen on the loopback address"), ("--cluster_secret", "requires a cluster secret")):
