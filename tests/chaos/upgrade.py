@@ -5,7 +5,10 @@ from tests.chaos.chaos_cluster import ErrorReply, until
 from tests.harness.cluster import newest_cluster_version
 
 # A write that each cluster version has introduced, and that of raftkv-server-next.
-NEW_WRITES = {2: ("RAFT.CHANGES", "SET", "changes:{upgrade}", "PREFIX", "{upgrade}", "MAXBYTES", "4kb")}
+NEW_WRITES = {
+    2: ("RAFT.CHANGES", "SET", "changes:{upgrade}", "PREFIX", "{upgrade}", "MAXBYTES", "4kb"),
+    3: ("INCREX", "upgrade", "NX"),
+}
 NEXT_WRITE = ("NEXT.INCR", "upgrade")
 # Each of these takes a quarter of the run. The last quarter has the new version.
 GOES_BACK = (False, True, False)
