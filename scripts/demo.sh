@@ -1,10 +1,9 @@
 #!/usr/bin/env bash
-# Demonstrates a cluster: shows its status, writes and reads a key, runs a batch of writes, and compares the nodes' state.
+# Demonstrates a cluster: writes and reads a key, runs a batch of writes, compacts the logs, and compares the nodes.
 #
 #   scripts/demo.sh [--dir run] [--nodes 5] [--port 7001] [-- server flags]
 #
-#   -- ...      flags passed to every server. With -- --snapshot_entries=30 and an empty DIR, each node takes a
-#               snapshot at exactly its 30th log entry, as the last lines of the output show
+#   -- ...      flags passed to every server.
 #
 # Uses the cluster running in DIR. If there is none, starts a cluster there and stops it afterwards.
 set -euo pipefail
@@ -64,24 +63,41 @@ show() {
 }
 
 say "A cluster of Redis-compatible servers, replicated with Raft: $cluster_nodes"
-show status
 show put --key user:1 --value active
 show get --key user:1
-# With one client, each write is a separate log entry. In total there are fewer than 60 entries, so with
-# --snapshot_entries=30 there is exactly one snapshot, the same in every run.
+# With one client, each write is a separate log entry.
 show bench --n 50 --clients 1
-# Followers learn the commit index with the next heartbeat, and take their own snapshots.
-one_state() {
-  local status
-  status="$("$cli" status --long --nodes "$cluster_nodes")" || return 1
-  [[ "$(grep -E '^  (applied|snapshot)_index: ' <<<"$status" | sort -u | wc -l)" == 2 ]] &&
-    ! grep -q '^  raft_snapshot_in_progress: 1' <<<"$status"
+
+ports=()
+for address in ${cluster_nodes//,/ }; do
+  if node_answers "${address##*:}"; then ports+=("${address##*:}"); fi
+done
+committed="$(for port in "${ports[@]}"; do info_field "$port" raft_commit_index; done | sort -n | tail -n 1)"
+
+# await_index PORT FIELD: waits until that index includes all of the writes above.
+await_index() {
+  local deadline=$((SECONDS + 120))
+  until [[ "$(info_field "$1" "$2")" -ge "$committed" ]]; do
+    ((SECONDS < deadline)) || die "$2 of the node at port $1 did not reach $committed; run 'raftkv-cli doctor'"
+    sleep 0.05
+  done
 }
-deadline=$((SECONDS + 10))
-until one_state || ((SECONDS >= deadline)); do sleep 0.05; done
+log_range() { say "$(info_field "$1" raft_first_index)-$(info_field "$1" raft_last_index)"; }
+row() { printf '%-6s%-10s%-9s%-12s%-10s%s\n' "$@"; }
+
+for port in "${ports[@]}"; do await_index "$port" raft_applied_index; done
 say ""
-say "Every node has the same state:"
-show status
-fields='\b(node|role|applied_index|snapshot_index|keys): .*'
-printf "\n\$ raftkv-cli status --long | grep -oE '%s'\n" "$fields"
-"$cli" status --long --nodes "$cluster_nodes" | grep -oE "$fields"
+say "Each node has applied these writes. BGSAVE now makes it take a snapshot and compact its log:"
+say ""
+row node role applied "log before" snapshot "log after"
+patience=$((SECONDS + 20))
+for port in "${ports[@]}"; do
+  before="$(log_range "$port")"
+  reply="$(resp_line "$port" "BGSAVE SCHEDULE")"
+  [[ "$reply" == +* ]] || die "the node at port $port could not take a snapshot: ${reply#-}"
+  await_index "$port" raft_snapshot_index
+  # The log is compacted in the background, or not at all if a backup or --log_tail_entries retains it.
+  while [[ "$(log_range "$port")" == "${before%-*}"-* ]] && ((SECONDS < patience)); do sleep 0.05; done
+  row "n$(info_field "$port" raft_node_id)" "$(info_field "$port" raft_role)" "$(info_field "$port" raft_applied_index)" \
+    "$before" "$(info_field "$port" raft_snapshot_index)" "$(log_range "$port")"
+done

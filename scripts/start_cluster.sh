@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Starts a cluster on this machine and waits until it serves clients. Nodes that are already running are left alone.
+# If it has started all nodes, it makes the first one the leader.
 #
 #   scripts/start_cluster.sh [--nodes 5] [--port 7001] [--standalone 6379] [--sentinel 26379] [--dir run]
 #                            [--shards 1] [--tls] [-- server flags]
@@ -23,6 +24,7 @@
 # are running, the rest are started with the same flags. If all of them are running, the script exits with code 1.
 #
 # The nodes share this machine's memory, so their --maxmemory limits add up to no more than a single node's default.
+# They keep only 10 log entries from before a snapshot, so that even a short trial shows log compaction.
 #
 # In a source tree, the script first installs missing packages and builds into build/. Set RAFTKV_SKIP_BUILD=1 to use
 # build/ as is, or RAFTKV_BUILD_DIR to use the binaries from another build. RAFTKV_START_TIMEOUT sets how many seconds
@@ -44,23 +46,11 @@ while (($#)); do
     -h | --help) usage; exit 0 ;;
     --nodes | --port | --standalone | --sentinel | --dir | --shards)
       (($# >= 2)) || die "$1 requires a value"
-      case "$1" in
-        --nodes) nodes="$2" ;;
-        --port) port="$2" ;;
-        --standalone) standalone="$2" ;;
-        --sentinel) sentinel="$2" ;;
-        --dir) dir="$2" ;;
-        --shards) shards="$2" ;;
-      esac
+      printf -v "${1#--}" %s "$2"
       shift 2
       ;;
     --tls) tls=1; shift ;;
-    --nodes=*) nodes="${1#*=}"; shift ;;
-    --port=*) port="${1#*=}"; shift ;;
-    --standalone=*) standalone="${1#*=}"; shift ;;
-    --sentinel=*) sentinel="${1#*=}"; shift ;;
-    --dir=*) dir="${1#*=}"; shift ;;
-    --shards=*) shards="${1#*=}"; shift ;;
+    --nodes=* | --port=* | --standalone=* | --sentinel=* | --dir=* | --shards=*) set -- "${1%%=*}" "${1#*=}" "${@:2}" ;;
     --) shift; server_flags=("$@"); break ;;
     *) die "unknown argument '$1' (put server flags after --); see --help" ;;
   esac
@@ -290,7 +280,7 @@ start_node() {
   fi
   # The server gets its own session, so that it goes on after the end of this script and after Ctrl-C.
   setsid "$server" --node_id="$id" --listen="${client_of[$id]}" --peer_listen="${peer_of[$id]}" \
-    "${who[@]}" --cluster_secret_file="$secret" --data_dir="$home/data" \
+    "${who[@]}" --cluster_secret_file="$secret" --data_dir="$home/data" --log_tail_entries=10 \
     --maxmemory="$((percent > 0 ? percent : 1))%" "${server_flags[@]}" </dev/null >>"$home/server.log" 2>&1 &
   pid_of[$id]=$!
   printf '%s\n' "$!" >"$home/server.pid"
@@ -370,6 +360,10 @@ addresses=""
 for i in $(ids); do addresses+="${addresses:+,}${client_of[$i]}"; done
 printf '%s\n' "$addresses" >"$dir/addresses"
 if [[ -z "$shard" ]]; then
+  # Only the leader's client port serves clients that do not follow redirects.
+  if ((${#pid_of[@]} == ${#client_of[@]} && ${#silent[@]} == 0)); then
+    problem="$("$(build_dir)/raftkv-cli" transfer --to "$(ids | sed -n 1p)" --nodes "$addresses" 2>&1)" || say "$problem"
+  fi
   "$(build_dir)/raftkv-cli" status --nodes "$addresses"
   port="${addresses%%,*}"
   talks="redis-cli -c -p ${port##*:}"

@@ -78,9 +78,8 @@ class Scripts(unittest.TestCase):
         self.assertEqual(sum(" leader " in line for line in rows), 1, out)
         self.assertEqual(sum(" follower " in line for line in rows), 4, out)
         self.assertEqual(len(self.pids()), 5)
-        nodes = ",".join(f"{HOST}:{self.port + i}" for i in range(5))
-        put = subprocess.run([CLI, "put", "--nodes", nodes, "--key", "x", "--value", "42"], timeout=20)
-        self.assertEqual(put.returncode, 0)
+        with Connection((HOST, self.port)) as first:
+            self.assertEqual(first.call("SET", "x", 42), "OK")
 
         code, out, err = self.start()
         self.assertEqual(code, 1)
@@ -101,8 +100,8 @@ class Scripts(unittest.TestCase):
 
         code, out, err = self.start()
         self.assertEqual((code, err), (0, ""), out)
-        get = subprocess.run([CLI, "get", "--nodes", nodes, "--key", "x"], capture_output=True, text=True, timeout=20)
-        self.assertEqual(get.stdout.strip(), "42")
+        with Connection((HOST, self.port)) as first:
+            self.assertEqual(first.call("GET", "x"), b"42")
         self.assertEqual(self.stop()[0], 0)
         self.assertIn("No cluster is running", self.stop()[1])
 
@@ -293,19 +292,24 @@ class Scripts(unittest.TestCase):
             self.assertEqual("Node 3 is no longer a cluster member" in out, not known, out)
             self.assertEqual(len(self.pids()), 3)
 
+    def assert_compacted(self, out, kept):
+        rows = [line.split() for line in out.partition("log after\n")[2].splitlines()[:5]]
+        self.assertEqual([row[:2] for row in rows], [["n1", "leader"], *([f"n{i}", "follower"] for i in range(2, 6))], out)
+        for *_, before, snapshot, after in rows:
+            self.assertEqual([int(log.split("-")[0]) for log in (before, after)], [1, int(snapshot) - kept + 1], out)
+
     def test_the_demo_shows_a_cluster_and_cleans_up(self):
         code, out, err = self.script("demo.sh", "--port", self.port, "--dir", self.dir)
         self.assertEqual((code, err), (0, ""), out)
         self.assertIn("active", out)
         self.assertIn("writes=", out)
+        self.assert_compacted(out, kept=10)
         self.assertEqual(self.pids(), [])
 
-    def test_the_demo_passes_flags_on_and_its_snapshots_are_the_same_everywhere(self):
-        code, out, err = self.script("demo.sh", "--port", self.port, "--dir", self.dir, "--", "--snapshot_entries=30")
+    def test_the_demo_passes_flags_on(self):
+        code, out, err = self.script("demo.sh", "--port", self.port, "--dir", self.dir, "--", "--log_tail_entries=3")
         self.assertEqual((code, err), (0, ""), out)
-        state = out[out.index("Every node has the same state:") :].splitlines()
-        self.assertEqual(state.count("snapshot_index: 30"), 5, out)
-        self.assertEqual(len({line for line in state if line.startswith("applied_index: ")}), 1, out)
+        self.assert_compacted(out, kept=3)
         self.assertEqual(self.pids(), [])
 
     def test_the_demo_of_a_cluster_that_runs_takes_no_flags(self):
@@ -319,6 +323,7 @@ class Scripts(unittest.TestCase):
         self.assertEqual(self.start()[0], 0)
         code, out, err = self.script("demo.sh", "--dir", self.dir)
         self.assertEqual((code, err), (0, ""), out)
+        self.assert_compacted(out, kept=10)
         self.assertEqual(len(self.pids()), 5)
         self.assertEqual(self.stop()[0], 0)
 
