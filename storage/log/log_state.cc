@@ -51,6 +51,16 @@ void LogState::apply(const raft::DiskWrite& persist) {
   clear_loss_if_repaired(extent_);
 }
 
+void LogState::compact_ahead(raft::LogCompaction compaction) {
+  if (includes(compaction)) return;
+  const raft::SnapshotMeta& snapshot = compaction.snapshot;
+  compaction.replaces_log =
+      snapshot.index > extent_.last_index || term_at(snapshot.index) != snapshot.term;
+  if (compaction.replaces_log) compaction.first_index = snapshot.index + 1;
+  compact(compaction);
+  clear_loss_if_repaired(extent_);
+}
+
 LogExtent extent_after_discard(const LogExtent& lost, const raft::SnapshotMeta& base) {
   const raft::LogEnd end = std::max(lost.end(), lost.lost());
   LogExtent extent = {.first_index = base.index + 1,

@@ -25,6 +25,15 @@ class LogState {
   // fit the log: a gap between entries, a falling term, or an invalid compaction.
   void apply(const raft::DiskWrite& persist);
 
+  // Applies a compaction before the writes that precede it. If the log does not have the last entry
+  // of the snapshot yet, the snapshot replaces the log, as if it had come from the leader.
+  void compact_ahead(raft::LogCompaction compaction);
+  // True if this state includes `compaction`, or a later one.
+  bool includes(const raft::LogCompaction& compaction) const {
+    return snapshot_index() >= compaction.snapshot.index &&
+           extent_.first_index >= compaction.first_index;
+  }
+
   const LogExtent& extent() const { return extent_; }
   // The newest recorded snapshot and the one before it, in this order.
   const std::vector<raft::SnapshotMeta>& snapshots() const { return *snapshots_; }

@@ -8,6 +8,7 @@
 #include <chrono>
 #include <condition_variable>
 #include <mutex>
+#include <optional>
 #include <span>
 #include <thread>
 #include <utility>
@@ -67,6 +68,7 @@ class LogWriter::Impl {
     bool asleep = false;
     {
       const std::lock_guard lock(mutex_);
+      if (persist.compaction) newest_compaction_ = persist.compaction;
       queue_.push_back(std::move(persist));
       asleep = asleep_;
       has_queued_work_.store(true, std::memory_order_relaxed);
@@ -145,10 +147,8 @@ class LogWriter::Impl {
     auto start = Clock::now();
     auto written = store_.write(pointers_);
     while (!written) {
-      if (written.error().code != ErrorCode::kDiskFull) {
-        on_failure_(written.error().text);
-        die("the log writer was to go on after a failed write: " + written.error().text);
-      }
+      exit_unless_disk_full(written.error());
+      compact_ahead();
       if (!wait_for_room()) return false;
       start = Clock::now();
       written = store_.write(pointers_);
@@ -166,6 +166,24 @@ class LogWriter::Impl {
     }
     on_durable_();
     return true;
+  }
+
+  void exit_unless_disk_full(const Error& error) const {
+    if (error.code == ErrorCode::kDiskFull) return;
+    on_failure_(error.text);
+    die("the log writer was to go on after a failed write: " + error.text);
+  }
+
+  void compact_ahead() {
+    std::unique_lock lock(mutex_);
+    auto compaction = std::exchange(newest_compaction_, std::nullopt);
+    lock.unlock();
+    if (!compaction || !options_.compact_ahead) return;
+    const Result<> compacted = options_.compact_ahead(*compaction);
+    if (compacted) return;
+    exit_unless_disk_full(compacted.error());
+    lock.lock();
+    if (!newest_compaction_) newest_compaction_ = std::move(compaction);
   }
 
   // False if the writer is shutting down.
@@ -192,8 +210,9 @@ class LogWriter::Impl {
 
   mutable std::mutex mutex_;
   std::condition_variable wake_;
-  std::vector<raft::DiskWrite> queue_;    // submitted
-  std::vector<raft::DiskWrite> durable_;  // not yet taken back
+  std::vector<raft::DiskWrite> queue_;                    // submitted
+  std::vector<raft::DiskWrite> durable_;                  // not yet taken back
+  std::optional<raft::LogCompaction> newest_compaction_;  // may have been written already
   bool asleep_ = false;
   bool stopping_ = false;
   LogWriterStats stats_;         // without the histogram

@@ -67,6 +67,10 @@ class GatedStore : public LogStore {
     full_ = full;
   }
   void set_nearly_full(bool nearly_full) { nearly_full_ = nearly_full; }
+  size_t writes() const {
+    const std::lock_guard lock(mutex_);
+    return entered_;
+  }
   // Waits until the writer has begun its `count`th write.
   void await_write(size_t count) {
     std::unique_lock lock(mutex_);
@@ -241,6 +245,23 @@ TEST_F(Writer, AFullDiskKeepsTheQueueWaitingAndThenAllIsWrittenOnceInOrder) {
   EXPECT_THAT(owner_.await(*writer, 2), ElementsAre(1, 2));
   EXPECT_FALSE(writer->disk_full());
   EXPECT_THAT(store_.groups(), ElementsAre(ElementsAre(1), ElementsAre(2)));
+}
+
+TEST_F(Writer, ACompactionOvertakesAWriteThatWaitsForSpace) {
+  store_.set_full(true);
+  store_.open();
+  std::atomic<int> attempts = 0;
+  auto writer = make({.compact_ahead = [&](const raft::LogCompaction&) -> Result<> {
+    if (++attempts == 1) return make_error(ErrorCode::kDiskFull, "not even for that");
+    return {};
+  }});
+  writer->submit(numbered(1));
+  writer->submit(Write().compact(1, 1, 2).sequence(2).get());
+  store_.await_write(store_.writes() + 4);
+  EXPECT_EQ(attempts, 2);
+  EXPECT_THAT(writer->take_durable(), IsEmpty());
+  store_.set_full(false);
+  EXPECT_THAT(owner_.await(*writer, 2), ElementsAre(1, 2));
 }
 
 TEST_F(Writer, ADiskThatIsNearlyFullIsReportedBeforeAWriteHasToWait) {

@@ -1,4 +1,4 @@
-// Files of a RocksLogStore are deleted or replaced while it is open.
+// Files of a RocksLogStore are deleted, replaced or truncated.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -6,7 +6,9 @@
 #include <string>
 #include <vector>
 
+#include "storage/log/rocksdb/log_view.h"
 #include "storage/log/rocksdb/rocks_log_store.h"
+#include "storage/log/rocksdb/salvage.h"
 #include "tests/log_store/log_world.h"
 
 namespace raftkv::storage {
@@ -45,6 +47,79 @@ TEST(LostFiles, AFileThatIsAppendedToIsLostIfACopyReplacesIt) {
 
 TEST(LostFiles, ACopyMayReplaceAFileThatNeverChanges) {
   EXPECT_FALSE(is_lost_after_replacing("CURRENT"));
+}
+
+// Opens the store in `dir`, and appends three entries.
+std::unique_ptr<RocksLogStore> open_and_append(const TempDir& dir, size_t spare_wal_files = 0) {
+  auto store = RocksLogStore::open(dir / "log", {.memtable_bytes = kSmallMemtable,
+                                                 .spare_wal_files = spare_wal_files})
+                   .value();
+  const raft::Index last = store->recover().value().last_index;
+  for (raft::Index index = last + 1; index <= last + 3; ++index)
+    write(*store, Write().append(index, 1));
+  return store;
+}
+
+void halve_files(const TempDir& dir, const std::string& part) {
+  for (const std::string& path : paths_with(dir / "log", part)) {
+    std::filesystem::resize_file(path, std::filesystem::file_size(path) / 2);
+  }
+}
+
+TEST(LostFiles, ATruncatedFileIsLostEvenIfAWriteFollows) {
+  for (const size_t spare_wal_files : {0U, 1U}) {
+    for (const char* part : {".log", ".sst", "MANIFEST-", "CURRENT"}) {
+      const TempDir dir;
+      open_and_append(dir);
+      const auto store = open_and_append(dir, spare_wal_files);
+      halve_files(dir, part);
+      write(*store, Write().append(7, 1));
+      store->check_files();
+      EXPECT_TRUE(store->files_lost()) << part << ", " << spare_wal_files;
+    }
+  }
+}
+
+TEST(LostFiles, ALogThatLacksItsLastSyncedWritesIsRefused) {
+  const TempDir dir;
+  open_and_append(dir);
+  open_and_append(dir);
+  halve_files(dir, ".log");
+  EXPECT_FALSE(RocksLogStore::open(dir / "log"));
+  EXPECT_FALSE(LogView::open(dir / "log"));
+  EXPECT_EQ(describe(salvage_log({{.path = dir / "log"}}, {}, dir / "new").value().lost),
+            "entries 5 to 6");
+}
+
+TEST(LostFiles, AMissingWriteAheadLogIsRefusedEvenWithoutARecordOfTheLastWrite) {
+  const TempDir dir;
+  open_and_append(dir);
+  open_and_append(dir);
+  std::filesystem::remove(dir / "log/LAST_WRITE");
+  for (const std::string& path : paths_with(dir / "log", ".log")) std::filesystem::remove(path);
+  EXPECT_FALSE(RocksLogStore::open(dir / "log"));
+  EXPECT_FALSE(LogView::open(dir / "log"));
+  EXPECT_EQ(salvage_log({{.path = dir / "log"}}, {}, dir / "new").value().uncertain_last_index, 3);
+}
+
+// As after a power failure, or after a rollback to a release that does not update the record.
+TEST(LostFiles, AnOutdatedRecordOfTheLastWriteIsNoDamage) {
+  const TempDir dir;
+  open_and_append(dir);
+  const std::string outdated = slurp(dir / "log/LAST_WRITE");
+  open_and_append(dir);
+  put(dir / "log/LAST_WRITE", outdated);
+  EXPECT_EQ(open_and_append(dir)->stats().last_index, 9);
+}
+
+TEST(LostFiles, ADeletedRecordOfTheLastWriteIsWrittenAgain) {
+  const TempDir dir;
+  const auto store = open_and_append(dir);
+  const std::string record = slurp(dir / "log/LAST_WRITE");
+  std::filesystem::remove(dir / "log/LAST_WRITE");
+  store->check_files();
+  EXPECT_FALSE(store->files_lost());
+  EXPECT_EQ(slurp(dir / "log/LAST_WRITE"), record);
 }
 
 TEST(LostFiles, ALogOfManyTableFilesCanBeReadAfterItsDirectoryWasDeleted) {

@@ -106,6 +106,9 @@ class DamagedRocks : public testing::Test {
     return logs.back();
   }
 
+  // A write that is torn has never been recorded as synced.
+  void forget_last_write() const { fs::remove(path_ + "/LAST_WRITE"); }
+
   // Changes the database directly, without the store.
   void tamper(const std::function<void(rocksdb::DB&, rocksdb::ColumnFamilyHandle* log,
                                        rocksdb::ColumnFamilyHandle* meta)>& change) {
@@ -154,6 +157,7 @@ TEST_F(DamagedRocks, ATornTailIsTruncatedWhereverItIsTorn) {
       wal_bytes[index] = fs::file_size(wal());
     }
   });
+  forget_last_write();
   const auto whole = find_with("unrelated", "");
   ASSERT_TRUE(whole) << whole.error();
   for (size_t count = 0; count <= 10; ++count) {
@@ -184,6 +188,7 @@ TEST_F(DamagedRocks, WritingResumesAfterATornTail) {
   live([](LogStore& store) { fill(store, 5); });
   const std::string bytes = slurp(wal());
   put(wal(), bytes.substr(0, bytes.size() - 3));
+  forget_last_write();
   live([](LogStore& store) {
     EXPECT_EQ(store.stats().last_index, 4);
     write(store, Write().append(5, 2, "again"));
@@ -194,32 +199,13 @@ TEST_F(DamagedRocks, WritingResumesAfterATornTail) {
 }
 
 TEST_F(DamagedRocks, AFlippedByteInTheWriteAheadLogNeverPassesForSomethingElse) {
-  Contents all;
-  Contents all_but_last;
   live(write_ten);
   const std::string bytes = slurp(wal());
-  {
-    auto found = find_with("unrelated", "");
-    ASSERT_TRUE(found) << found.error();
-    all = *found;
-    found = find_with(wal(), bytes.substr(0, bytes.size() - 1));
-    ASSERT_TRUE(found) << found.error();
-    all_but_last = *found;
-  }
-  size_t noticed = 0;
-  size_t taken_for_torn = 0;
   for (size_t at = 0; at < bytes.size(); at += 11) {
     const auto found = find_with(wal(), flipped(bytes, at));
-    if (found) {
-      // Damage to the last write looks like a torn write.
-      EXPECT_EQ(*found, all_but_last) << at;
-      ++taken_for_torn;
-    } else {
-      EXPECT_THAT(found.error().text, HasSubstr("damaged")) << at;
-      ++noticed;
-    }
+    ASSERT_FALSE(found) << at;
+    EXPECT_THAT(found.error().text, HasSubstr("damaged")) << at;
   }
-  EXPECT_GT(noticed, 5 * taken_for_torn);
 }
 
 TEST_F(DamagedRocks, DamageInTheMiddleOfTheWriteAheadLogLeavesTheFilesAlone) {

@@ -13,7 +13,7 @@ Result<std::unique_ptr<RocksLogStore>> open_log(const std::string& data_dir,
   std::error_code ignored;
   const bool existed = std::filesystem::exists(data_dir + "/log/CURRENT", ignored);
   RocksLogOptions with_identity = options;
-  with_identity.identity_file = data_dir + "/IDENTITY";
+  with_identity.data_dir = data_dir;
   auto store = RocksLogStore::open(data_dir + "/log", with_identity);
   if (!store) return store;
   // Failing to record in IDENTITY that a log exists (a full disk) is an error only for a new log.

@@ -5,7 +5,9 @@
 #include <filesystem>
 #include <fstream>
 
+#include "storage/log/rocksdb/last_write.h"
 #include "storage/log/rocksdb/rocks_database.h"
+#include "storage/log/rocksdb/wal_audit.h"
 
 namespace raftkv::storage {
 namespace {
@@ -44,10 +46,20 @@ Result<std::unique_ptr<LogView>> LogView::open(const std::string& path) {
     return make_error(error.code,
                       fmt::format("could not read the log in {}: {}", path, error.text));
   };
+  // Read first, because a running node keeps writing.
+  const std::optional<Position> synced = read_last_write(path);
   auto database = open_unchanged(path);
   if (!database) return fail(database.error());
   const auto metadata = (*database)->read_metadata();
   if (!metadata) return fail(metadata.error());
+  auto complete = check_has_wal(path, rocksdb::Env::Default());
+  if (complete) complete = check_reaches(metadata->position, synced);
+  if (!complete) {
+    complete.error().text +=
+        "; use another node's data directory, or salvage this one with 'raftkv-server "
+        "--force_new_cluster'";
+    return fail(complete.error());
+  }
   std::unique_ptr<LogView> view(new LogView());
   view->path_ = path;
   view->database_ = *std::move(database);

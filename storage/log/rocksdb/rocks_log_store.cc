@@ -22,6 +22,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "storage/log/identity.h"
 #include "storage/log/log_state.h"
 #include "storage/log/record.h"
 #include "storage/log/rocksdb/appended_files.h"
@@ -29,6 +30,7 @@
 #include "storage/log/rocksdb/disk_space_guard.h"
 #include "storage/log/rocksdb/flush_rate.h"
 #include "storage/log/rocksdb/format_check.h"
+#include "storage/log/rocksdb/last_write.h"
 #include "storage/log/rocksdb/log_survey.h"
 #include "storage/log/rocksdb/log_sweeper.h"
 #include "storage/log/rocksdb/rocks_database.h"
@@ -78,7 +80,29 @@ std::unexpected<Error> fatal(std::string text) {
   return make_error(ErrorCode::kIo, std::move(text));
 }
 
+DiskRoomLimits room_limits(const RocksLogOptions& options) {
+  return {.reserve_bytes = options.disk_reserve_bytes != 0 ? options.disk_reserve_bytes
+                                                           : 7 * options.memtable_bytes,
+          .slack_bytes = options.disk_slack_bytes};
+}
+
+size_t wal_file_bytes(const RocksLogOptions& options) {
+  return options.memtable_bytes + options.memtable_bytes / 4;
+}
+
+bool lacks_identity(const std::string& data_dir) {
+  const auto identity = peek_identity(data_dir);
+  return identity ? !identity->has_value() : identity.error().code == ErrorCode::kCorruption;
+}
+
 }  // namespace
+
+uint64_t free_bytes_for_new_log(const RocksLogOptions& options) {
+  constexpr uint64_t kSmallFilesBytes = uint64_t{8} << 20;
+  const DiskRoomLimits limits = room_limits(options);
+  return limits.reserve_bytes + limits.slack_bytes +
+         (options.spare_wal_files + 1) * wal_file_bytes(options) + kSmallFilesBytes;
+}
 
 class RocksLogStore::Impl {
  public:
@@ -91,6 +115,8 @@ class RocksLogStore::Impl {
   Result<raft::RecoveredState> recover();
   Result<> discard_log(Discard what);
   Result<> write(std::span<const raft::DiskWrite* const> batch);
+  Result<> compact_ahead(const raft::LogCompaction& compaction);
+  raft::Index snapshot_recorded_ahead() const { return snapshot_recorded_ahead_; }
   void read(raft::Index first, raft::Index last, size_t bytes_limit,
             std::vector<raft::Entry>& out) const;
   LogStoreStats recent_stats() const;
@@ -116,6 +142,7 @@ class RocksLogStore::Impl {
     raft::HardState hard_state;
     bool needs_sync = false;
     bool only_compacts = false;  // it records a snapshot, and changes no entry, term or vote
+    bool overtakes = false;      // it is written ahead of a batch that waits for space
   };
 
   // Opening and closing.
@@ -134,8 +161,8 @@ class RocksLogStore::Impl {
   void stage(const raft::DiskWrite& persist, PendingWriteBatch& draft) const;
   void stage_entries(const std::vector<raft::Entry>& entries, PendingWriteBatch& draft) const;
   void stage_deletions(raft::Index first, raft::Index last, PendingWriteBatch& draft) const;
-  void stage_metadata(uint64_t write_number, PendingWriteBatch& draft) const;
-  Result<> commit(PendingWriteBatch& draft, bool sync);
+  Position stage_metadata(uint64_t write_number, PendingWriteBatch& draft) const;
+  Result<> commit(PendingWriteBatch& draft);
   void adopt_batch_state(PendingWriteBatch& draft);
 
   void start_first_flush_if_due(size_t bytes);
@@ -146,6 +173,7 @@ class RocksLogStore::Impl {
   const RocksLogOptions options_;
   rocksdb::Env* const base_env_;
   DiskSpaceGuard space_guard_;
+  LastWriteFile last_write_;
   LogSweeper sweeper_;
   const std::shared_ptr<LogListener> listener_;
   std::shared_ptr<WalPreallocator> wal_preallocator_;
@@ -177,7 +205,14 @@ class RocksLogStore::Impl {
   bool hit_disk_full_ = false;      // RocksDB met a full disk, and refuses to go on
   size_t bytes_until_first_flush_;  // bytes to write before the first flush; 0: it was begun
   std::string failure_;             // of the first write that failed; nothing is written after it
+  // A write that failed for lack of space has reached the disk, so state_ is outdated until that
+  // write is repeated.
+  bool must_repeat_write_ = false;
+  // A compaction that has overtaken other writes. state_ follows the writes in their order, and the
+  // metadata on the disk is state_ with this compaction applied.
+  std::optional<raft::LogCompaction> ahead_;
 
+  std::atomic<raft::Index> snapshot_recorded_ahead_ = 0;
   std::atomic<raft::Index> first_index_ = 1;  // for other threads: only what is durable
   std::atomic<raft::Index> last_index_ = 0;
   std::atomic<uint64_t> bytes_on_disk_ = 0;           // as the sweeper has measured them last
@@ -190,10 +225,8 @@ RocksLogStore::Impl::Impl(std::string path, RocksLogOptions options)
     : path_(std::move(path)),
       options_(std::move(options)),
       base_env_(options_.env != nullptr ? options_.env : rocksdb::Env::Default()),
-      space_guard_(base_env_, path_,
-                   {.reserve_bytes = options_.disk_reserve_bytes != 0 ? options_.disk_reserve_bytes
-                                                                      : 7 * options_.memtable_bytes,
-                    .slack_bytes = options_.disk_slack_bytes}),
+      space_guard_(base_env_, path_, room_limits(options_)),
+      last_write_(path_),
       sweeper_([this] { sweep(); },
                [this] {
                  space_guard_.refresh();
@@ -238,10 +271,9 @@ Result<> RocksLogStore::Impl::open() {
 }
 
 Result<> RocksLogStore::Impl::make_env() {
-  const size_t file_bytes = options_.memtable_bytes + options_.memtable_bytes / 4;
   wal_preallocator_ =
       std::make_shared<WalPreallocator>(std::make_shared<SlowUnlink>(base_env_->GetFileSystem()),
-                                        path_, options_.spare_wal_files, file_bytes);
+                                        path_, options_.spare_wal_files, wal_file_bytes(options_));
   const rocksdb::Status made = base_env_->CreateDirIfMissing(path_);
   if (!made.ok()) return status_error(made);
   wal_preallocator_->start();
@@ -280,9 +312,10 @@ void RocksLogStore::Impl::close() {
   // Writes the latest commit index, which is only a hint, so a failure loses nothing. The write is
   // synced, because the next start puts it into a table file, which must not be ahead of the
   // write-ahead log (wal_audit.h).
-  if (commit_hint_dirty_ && failure_.empty() && !read_only_ && !hit_disk_full_) {
+  if (commit_hint_dirty_ && failure_.empty() && !read_only_ && !hit_disk_full_ &&
+      !must_repeat_write_) {
     PendingWriteBatch draft = begin_write_batch();
-    const auto kept = commit(draft, /*sync=*/true);
+    const auto kept = commit(draft);
     if (!kept) failure_ = kept.error().text;
   }
   database_.reset();
@@ -310,6 +343,7 @@ Result<> RocksLogStore::Impl::reopen() {
   listener_->forget_background_full();
   const rocksdb::Status status = open_database(RocksDatabase::Mode::kReadWrite);
   if (status.ok()) {
+    must_repeat_write_ = must_repeat_write_ || found != write_number_;
     write_number_ = found;
     hit_disk_full_ = false;
     return {};
@@ -339,12 +373,12 @@ void RocksLogStore::Impl::sweep() {
       .PermitUncheckedError();
 }
 
-// Returns a file that a restart would need and not find; empty if there is none.
+// Returns a file that a restart would need and not find in full; empty if there is none.
 std::string RocksLogStore::Impl::find_missing_file() const {
   // Another file system may have been mounted here, with files of the same names.
   if (is_deleted_or_replaced(path_, directory_id_)) return path_;
-  const std::string& identity = options_.identity_file;
-  if (!identity.empty() && !file_id(identity)) return identity;
+  const std::string& data_dir = options_.data_dir;
+  if (!data_dir.empty() && lacks_identity(data_dir)) return data_dir + "/IDENTITY";
   const std::shared_lock lock(database_mutex_);
   if (!database_ || read_only_) return "";
   std::vector<std::string> names;
@@ -355,6 +389,13 @@ std::string RocksLogStore::Impl::find_missing_file() const {
   for (const std::string& name : names) {
     if (!name.starts_with("/OPTIONS") && !file_id(path_ + name)) return path_ + name;
   }
+  constexpr std::string_view kShortestCurrent = "MANIFEST-000001\n";
+  if (is_shorter_than(path_ + "/CURRENT", kShortestCurrent.size())) return path_ + "/CURRENT";
+  std::vector<rocksdb::LiveFileMetaData> tables;
+  database_->db().GetLiveFilesMetaData(&tables);
+  for (const rocksdb::LiveFileMetaData& table : tables) {
+    if (is_shorter_than(path_ + table.name, table.size)) return path_ + table.name;
+  }
   return appended_files_->find_lost();
 }
 
@@ -362,10 +403,11 @@ void RocksLogStore::Impl::check_files() {
   if (files_lost()) return;
   // RocksDB may delete a file right after it has listed it, but then it does not list it again.
   const std::string missing = find_missing_file();
-  if (missing.empty() || missing != find_missing_file()) return;
+  if (missing.empty()) return last_write_.repair();
+  if (missing != find_missing_file()) return;
   Time forever = kForever;
   if (writable_until_.compare_exchange_strong(forever, Time::clock::now() + kDrainAfterLoss)) {
-    LOG(ERROR) << missing << " was deleted or replaced";
+    LOG(ERROR) << missing << " was deleted, replaced or truncated";
   }
 }
 
@@ -407,6 +449,8 @@ Result<raft::RecoveredState> RocksLogStore::Impl::recover() {
   last_index_ = extent.last_index;
   may_delete_damaged_log_ = extent.repair_until == 0;
   recovered_ = true;
+  // Opening has flushed the write-ahead log, so even a write that was never synced is durable now.
+  last_write_.open(position.value_or(Position()));
   directory_id_ = file_id(path_).value_or(FileId());
   bytes_on_disk_ = measure_files();
   sweeper_.start();
@@ -477,9 +521,20 @@ Result<> RocksLogStore::Impl::write(std::span<const raft::DiskWrite* const> batc
   // So far only entries are staged. Any other write that needs a sync is a vote or a compaction.
   draft.only_compacts = draft.updates.Count() == 0 && draft.hard_state.term == hard_state_.term &&
                         draft.hard_state.vote == hard_state_.vote;
-  if (draft.needs_sync) return commit(draft, /*sync=*/true);
+  if (draft.needs_sync) return commit(draft);
   commit_hint_dirty_ = commit_hint_dirty_ || draft.hard_state != hard_state_;
   hard_state_ = draft.hard_state;
+  return {};
+}
+
+Result<> RocksLogStore::Impl::compact_ahead(const raft::LogCompaction& compaction) {
+  if (!failure_.empty()) return fatal(failure_);
+  if (state_.includes(compaction)) return {};
+  ahead_ = compaction;  // even if the write fails, because it may still reach the disk
+  PendingWriteBatch draft = begin_write_batch();
+  draft.only_compacts = draft.overtakes = true;
+  RAFTKV_TRY(commit(draft));
+  snapshot_recorded_ahead_ = compaction.snapshot.index;
   return {};
 }
 
@@ -530,24 +585,36 @@ void RocksLogStore::Impl::stage_deletions(raft::Index first, raft::Index last,
   }
 }
 
-void RocksLogStore::Impl::stage_metadata(uint64_t write_number, PendingWriteBatch& draft) const {
+Position RocksLogStore::Impl::stage_metadata(uint64_t write_number,
+                                             PendingWriteBatch& draft) const {
+  LogState state = draft.state;
+  raft::HardState hard_state = draft.hard_state;
+  if (ahead_) {
+    state.compact_ahead(*ahead_);
+    stage_deletions(state.extent().last_index + 1, draft.state.extent().last_index, draft);
+    // If the snapshot's term is not durable yet, no vote in that term has been sent.
+    const raft::SnapshotMeta& snapshot = ahead_->snapshot;
+    if (hard_state.term < snapshot.term) hard_state = {.term = snapshot.term};
+    hard_state.commit = std::max(hard_state.commit, snapshot.index);
+  }
   rocksdb::ColumnFamilyHandle* meta = database_->meta();
-  if (commit_hint_dirty_ || draft.hard_state != hard_state_) {
-    check_put(draft.updates.Put(meta, kHardStateKey, encode_hard_state(draft.hard_state)),
+  if (ahead_ || commit_hint_dirty_ || hard_state != hard_state_) {
+    check_put(draft.updates.Put(meta, kHardStateKey, encode_hard_state(hard_state)),
               "the hard state");
   }
-  if (!draft.state.shares_snapshot_list_with(state_)) {
-    check_put(draft.updates.Put(meta, kSnapshotsKey, encode_snapshots(draft.state.snapshots())),
+  if (!state.shares_snapshot_list_with(state_)) {
+    check_put(draft.updates.Put(meta, kSnapshotsKey, encode_snapshots(state.snapshots())),
               "the record of snapshots");
   }
   const Position position = {.write_number = write_number,
-                             .extent = draft.state.extent(),
-                             .snapshot_index = draft.state.snapshot_index(),
+                             .extent = state.extent(),
+                             .snapshot_index = state.snapshot_index(),
                              .origin = origin_};
   check_put(draft.updates.Put(meta, kPositionKey, encode_position(position)), "the position");
+  return position;
 }
 
-Result<> RocksLogStore::Impl::commit(PendingWriteBatch& draft, bool sync) {
+Result<> RocksLogStore::Impl::commit(PendingWriteBatch& draft) {
   // Reopening flushes the memtables, so it needs the reserve.
   const bool must_reopen = hit_disk_full_ || listener_->background_full();
   const bool has_room = draft.only_compacts && !must_reopen
@@ -564,10 +631,12 @@ Result<> RocksLogStore::Impl::commit(PendingWriteBatch& draft, bool sync) {
     hit_disk_full_ = true;
     RAFTKV_TRY(reopen());
   }
-  const uint64_t write_number = write_number_ + 1;
-  stage_metadata(write_number, draft);
+  if (draft.overtakes && must_repeat_write_) {
+    return make_error(ErrorCode::kDiskFull, "an interrupted write must be repeated first");
+  }
+  const Position position = stage_metadata(write_number_ + 1, draft);
   rocksdb::WriteOptions write_options;
-  write_options.sync = sync;
+  write_options.sync = true;
   const rocksdb::Status status = database_->db().Write(write_options, &draft.updates);
   if (!status.ok()) {
     std::string text =
@@ -582,7 +651,9 @@ Result<> RocksLogStore::Impl::commit(PendingWriteBatch& draft, bool sync) {
     failure_ = std::move(text);
     return fatal(failure_);
   }
-  write_number_ = write_number;
+  write_number_ = position.write_number;
+  must_repeat_write_ = false;
+  last_write_.record(position);
   if (bytes_until_first_flush_ != 0) start_first_flush_if_due(draft.updates.GetDataSize());
   if (flush_rate_.count(draft.updates.GetDataSize(), base_env_->NowNanos() / 1000)) {
     database_->db().GetDBOptions().rate_limiter->SetBytesPerSecond(flush_rate_.bytes_per_second());
@@ -603,12 +674,15 @@ void RocksLogStore::Impl::start_first_flush_if_due(size_t bytes) {
 }
 
 void RocksLogStore::Impl::adopt_batch_state(PendingWriteBatch& draft) {
-  const bool compacted = draft.state.extent().first_index != state_.extent().first_index;
+  if (ahead_ && draft.state.includes(*ahead_)) ahead_.reset();
+  const raft::Index first_index =
+      std::max(draft.state.extent().first_index, ahead_ ? ahead_->first_index : 0);
+  const bool compacted = first_index != first_index_;
   const bool repaired = draft.state.extent().repair_until == 0 && state_.extent().repair_until != 0;
   state_ = std::move(draft.state);
   hard_state_ = draft.hard_state;
   commit_hint_dirty_ = false;
-  first_index_ = state_.extent().first_index;
+  first_index_ = first_index;
   last_index_ = state_.extent().last_index;
   if (repaired) may_delete_damaged_log_ = true;
   if (compacted || repaired) sweeper_.request();
@@ -707,6 +781,12 @@ Result<> RocksLogStore::discard_log(Discard what) {
 }
 Result<> RocksLogStore::write(std::span<const raft::DiskWrite* const> batch) {
   return impl_->write(batch);
+}
+Result<> RocksLogStore::compact_ahead(const raft::LogCompaction& compaction) {
+  return impl_->compact_ahead(compaction);
+}
+raft::Index RocksLogStore::snapshot_recorded_ahead() const {
+  return impl_->snapshot_recorded_ahead();
 }
 bool RocksLogStore::disk_full() const {
   return impl_->disk_full();

@@ -6,8 +6,8 @@
 // RocksDB's write-ahead log tells what is durable.
 //
 // A file that was deleted while it is open can still be written and synced, but a restart would not
-// find it. So the store checks its files once a second. If one is missing, it behaves as on a disk
-// that stays full, and the process can go on serving the data that it has in memory.
+// find it. So the store checks its files once a second. If one is missing or truncated, it behaves
+// as on a disk that stays full, and the process can go on serving the data that it has in memory.
 #pragma once
 
 #include <cstddef>
@@ -45,13 +45,16 @@ struct RocksLogOptions {
   // disk_full() is true once free space is below the reserve plus this, so that entries that were
   // already accepted can still be written.
   uint64_t disk_slack_bytes = uint64_t{128} << 20;
-  // A file outside of the store without which a restart could not use the log. Empty: none.
-  std::string identity_file = {};
+  // The data directory, without whose identity a restart could not use the log. Empty: none.
+  std::string data_dir = {};
   // recover() calls this periodically, with the index it has reached. May be empty.
   std::function<void(raft::Index)> progress = {};
   // Where the files are, for tests of failing disks. Null: on the machine. Must outlive the store.
   rocksdb::Env* env = nullptr;
 };
+
+// The free disk space that a new store needs to create its files and then accept writes.
+uint64_t free_bytes_for_new_log(const RocksLogOptions& options);
 
 class RocksLogStore : public LogStore {
  public:
@@ -72,6 +75,12 @@ class RocksLogStore : public LogStore {
   // A group whose DiskWrites only move the commit index needs no sync: that index is a hint, and is
   // written with the next group. A group without any change is not written.
   [[nodiscard]] Result<> write(std::span<const raft::DiskWrite* const> batch) override;
+  // For the writing thread, while write() lacks space. Durably records the compaction of a later
+  // DiskWrite, and frees the entries that it drops. All DiskWrites, including that one, must still
+  // be written in order. The errors are those of write().
+  [[nodiscard]] Result<> compact_ahead(const raft::LogCompaction& compaction);
+  // Any thread. The index of the last snapshot that compact_ahead() has recorded, or 0.
+  raft::Index snapshot_recorded_ahead() const;
   bool disk_full() const override;
   // Any thread. True if a write of a few kilobytes would not have to wait, even if disk_full().
   bool takes_small_writes() const;

@@ -16,8 +16,10 @@
 #include "storage/log/record.h"
 #include "storage/log/rocksdb/damaged_database.h"
 #include "storage/log/rocksdb/format_check.h"
+#include "storage/log/rocksdb/last_write.h"
 #include "storage/log/rocksdb/rocks_database.h"
 #include "storage/log/rocksdb/rocks_replace.h"
+#include "storage/log/rocksdb/wal_audit.h"
 
 namespace raftkv::storage {
 namespace {
@@ -150,6 +152,7 @@ class PartReader {
       extent.last_index = std::min(extent.last_index, whole.last_index);
       known_end_ = std::max(whole.last_index, whole.repair_until);
       term_ = metadata->hard_state.term;
+      account_for_lost_writes(*metadata->position);
     }
     survey(source_, extent, [this](const raft::Entry& entry) {
       if (entry.index > log_.last_index() + 1) fill_gap(entry.index - 1, entry.term);
@@ -166,6 +169,17 @@ class PartReader {
   raft::Term term() const { return term_; }
 
  private:
+  // `found` is the last write that can still be read, but later ones may have been synced.
+  void account_for_lost_writes(const Position& found) {
+    const std::optional<Position> synced = read_last_write(part_.path);
+    if (synced && !check_reaches(found, synced)) {
+      known_end_ = std::max(synced->extent.last_index, synced->extent.repair_until);
+      term_ = std::max(term_, synced->extent.last_term);
+    } else if (!check_has_wal(part_.path, rocksdb::Env::Default())) {
+      known_end_ = 0;
+    }
+  }
+
   void survey(const DamagedDatabase& wreck, const LogExtent& extent,
               const std::function<void(const raft::Entry&)>& visit) {
     const Survey found = survey_log(wreck.database(), extent, visit);

@@ -72,6 +72,8 @@ class TableGuard : public rocksdb::FileSystemWrapper {
     uint64_t size = 0;
     status = target()->GetFileSize(name, options.io_options, &size, debug);
     if (!status.ok()) return status;
+    // RocksDB would report a read of no bytes as an I/O error.
+    if (size == 0) return rocksdb::IOStatus::Corruption("a table file is empty", name);
     const uint64_t from = size > kTableEndBytes ? size - kTableEndBytes : 0;
     std::string buffer(size - from, '\0');
     rocksdb::Slice end;

@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "storage/log/rocksdb/last_write.h"
 #include "storage/log/rocksdb/rocks_database.h"
 #include "storage/log/rocksdb/rocks_options.h"
 #include "storage/log/rocksdb/table_guard.h"
@@ -208,9 +209,22 @@ Result<> check_no_table_file_is_later(const std::string& path, uint64_t last_num
   return {};
 }
 
+Result<> check_has_wal(const std::string& path, rocksdb::Env* env) {
+  const auto files = RAFTKV_TRY(find_files(path, ".log", env));
+  if (!files.empty()) return {};
+  return make_error(
+      ErrorCode::kCorruption,
+      "the write-ahead log (*.log) is missing (if it was moved or compressed, put it back)");
+}
+
 Result<WalAudit> audit_wal(const std::string& path, rocksdb::Env* env) {
   const auto tables = RAFTKV_TRY(inspect_table_files(path, make_table_checking_env(*env).get()));
-  if (!tables.complete) return WalAudit{};
+  const std::optional<Position> synced = read_last_write(path);
+  if (!tables.complete) {
+    if (!synced) return WalAudit{};
+    return make_error(ErrorCode::kCorruption, "the manifest is truncated or damaged");
+  }
+  RAFTKV_TRY(check_has_wal(path, env));
 
   WalAudit audit{.flushed = tables.flushed, .last = tables.flushed};
   const auto files = RAFTKV_TRY(find_files(path, ".log", env));
@@ -219,6 +233,7 @@ Result<WalAudit> audit_wal(const std::string& path, rocksdb::Env* env) {
   }
   const uint64_t last_number = audit.last ? audit.last->write_number : 0;
   RAFTKV_TRY(check_no_table_file_is_later(path, last_number, env));
+  RAFTKV_TRY(check_reaches(audit.last, synced));
   return audit;
 }
 

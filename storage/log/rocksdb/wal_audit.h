@@ -6,7 +6,8 @@
 // have no gap, and must follow what was flushed to table files. A missing hard state (a vote that
 // was cast) is noticed just like an entry.
 //
-// Only damage to the very last write can't be distinguished from a torn write.
+// No later write reveals that the last writes are missing, so the end of the log is compared with
+// the record in last_write.h.
 //
 // RocksDB also takes a damaged end of the manifest (the list of table files) for a torn write, and
 // goes back to older table files. So no existing table file may have a later write than the last
@@ -34,6 +35,10 @@ struct WalAudit {
 // Reads the database at `path` (which must exist) without changing it. The error is one line: what
 // is missing, or what RocksDB says.
 Result<WalAudit> audit_wal(const std::string& path, rocksdb::Env* env);
+
+// Fails with kCorruption if the database at `path` has no write-ahead log file. RocksDB always
+// creates the next file before it deletes the previous one.
+Result<> check_has_wal(const std::string& path, rocksdb::Env* env);
 
 // The position in a record of the write-ahead log: each write has one.
 Result<Position> position_in(const std::string& record, uint32_t meta_family_id);

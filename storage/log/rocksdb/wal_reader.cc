@@ -3,6 +3,7 @@
 #include <isa-l/crc.h>
 #include <rocksdb/env.h>
 
+#include <array>
 #include <utility>
 
 #include "base/wire.h"
@@ -75,7 +76,13 @@ Result<bool> WalReader::read_block() {
   if (!status.ok()) return status_error(status);
   block_ = {read.data(), read.size()};
   searching_ = in_gap_;
-  return !block_.empty();
+  // Most of a preallocated file is zeros, which need not be searched byte by byte.
+  static constexpr std::array<char, kBlockBytes> kZeroBlock = {};
+  if (block_ == std::string_view(kZeroBlock.data(), kZeroBlock.size())) {
+    block_ = {};
+    in_gap_ = true;
+  }
+  return !read.empty();
 }
 
 // Takes the next intact fragment from the rest of the block, wherever it begins. False if there is

@@ -9,6 +9,7 @@ import random
 import re
 import shutil
 import unittest
+from pathlib import Path
 
 from tests.harness.cluster import HOST, TIME_FACTOR, Cluster, Node, main, until
 from tests.harness.rdb_payloads import crc64
@@ -69,6 +70,8 @@ class TornWrite(unittest.TestCase):
                 for node in cluster.nodes:
                     cluster.wait_caught_up(node)
                 before = {node: write_ahead_log(node) for node in cluster.nodes}
+                records = {node: Path(node.data_dir, "log", "LAST_WRITE") for node in cluster.nodes}
+                synced = {node: record.read_bytes() for node, record in records.items()}
                 large = os.urandom(LARGE_BYTES)
                 self.assertEqual(cluster.call("SET", "large", large), "OK")
                 for node in cluster.nodes:
@@ -77,6 +80,7 @@ class TornWrite(unittest.TestCase):
                 cluster.kill_all()
                 interrupted = chance.sample(cluster.nodes, torn)
                 for node, (path, bytes_before) in before.items():
+                    records[node].write_bytes(synced[node])
                     if node in interrupted:
                         self.assertGreater(tear(path, bytes_before, chance, cut), 70, f"{node}: the write is not there")
                     elif not others_are_done:
