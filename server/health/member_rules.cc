@@ -48,6 +48,17 @@ std::string advice_on_freeing_space(const NodeReport& report) {
                                 "discard that data, run 'CONFIG SET flush_keep_s 0'.");
 }
 
+std::string advice_on_lag(const ClusterStatus& cluster) {
+  const bool cause_is_known = std::ranges::any_of(cluster.members, [](const MemberStatus& member) {
+    return member.report && !member.report->transfer_error.empty();
+  });
+  return fmt::format(
+      "Do not stop another node until this node has caught up.{}",
+      cause_is_known
+          ? ""
+          : " If it does not catch up, its disk, CPU or network is too slow for the write rate.");
+}
+
 void diagnose_disk(bool leads, const std::string& who, const NodeReport& report, uint64_t id,
                    std::vector<Finding>& all) {
   if (report.disk_full) {
@@ -71,6 +82,19 @@ void diagnose_disk(bool leads, const std::string& who, const NodeReport& report,
 
 void diagnose_snapshots(const std::string& who, const NodeReport& report, uint64_t id,
                         std::vector<Finding>& all) {
+  if (!report.damaged_snapshot.empty()) {
+    all.push_back({Severity::kNote, Rule::kSnapshot, id,
+                   fmt::format("A snapshot on {} was damaged, and was renamed to snapshots/{}.",
+                               who, report.damaged_snapshot),
+                   "The node replaces the snapshot automatically. Check that machine's disk and "
+                   "kernel log, then delete the file."});
+  }
+  if (!report.transfer_error.empty()) {
+    all.push_back({Severity::kWarning, Rule::kSnapshot, id,
+                   fmt::format("{} could not send its snapshot to {}.", who, report.transfer_error),
+                   "The receiver cannot catch up until this error is fixed. The transfer is "
+                   "retried automatically."});
+  }
   if (!report.snapshot_error.empty()) {
     all.push_back(
         {Severity::kWarning, Rule::kSnapshot, id,
@@ -184,14 +208,13 @@ uint64_t clients_max(const NodeReport& report) {
 
 Finding unwritable_disk_finding(uint64_t id, const NodeReport& report, bool leads) {
   if (report.files_lost) {
-    return {
-        Severity::kError, Rule::kLostData, id,
-        fmt::format(
-            "Files in {}'s data directory were deleted, or the volume is no longer available{}.",
-            node_name(id), leads ? ": writes are refused" : ""),
-        "Do not restart the node: its data may exist only in memory. First save the data with "
-        "'raftkv-cli export --out dump.rdb'. Then see *When files were deleted* in "
-        "docs/operating/recovery.md."};
+    return {Severity::kError, Rule::kLostData, id,
+            fmt::format("Files in {}'s data directory were deleted or damaged, or the volume is no "
+                        "longer available{}.",
+                        node_name(id), leads ? ": writes are refused" : ""),
+            "Do not restart the node: its data may exist only in memory. First save the data with "
+            "'raftkv-cli export --out dump.rdb'. Then see *When files were deleted* in "
+            "docs/operating/recovery.md."};
   }
   return {
       leads ? Severity::kError : Severity::kWarning, Rule::kDiskFull, id,
@@ -230,8 +253,7 @@ void diagnose_member(const ClusterStatus& cluster, const MemberStatus& member,
   } else if (lags && !(member.report && member.report->disk_full)) {
     all.push_back({Severity::kWarning, Rule::kBehind, member.id,
                    fmt::format("{} is {} behind.", who, member_lag_text(member)),
-                   "Do not stop another node until this node has caught up. If it does not catch "
-                   "up, its disk, CPU or network is too slow for the write rate."});
+                   advice_on_lag(cluster)});
   }
   if (!member.report) return;
   const NodeReport& report = *member.report;

@@ -167,6 +167,8 @@ NodeReport HealthMonitor::build_own_report() {
       .repairing = status.repairing,
       .machine = process_.machine,
       .snapshot_error = host_.persistence.snapshot_status().error,
+      .damaged_snapshot = process_.damaged_snapshot,
+      .transfer_error = process_.transfer_error,
       .proxy_error = process_.proxy_error.text,
       .proxy_lacks_secret = process_.proxy_error.code == PeerError::Code::kNoCommonSecret,
       .clients_max_by_fd_limit = process_.clients_max_by_fd_limit,

@@ -45,6 +45,8 @@ enum NodeReportTag : uint8_t {
   kFilesLost,
   kDiskContents,
   kDropsClients,
+  kDamagedSnapshot,
+  kTransferError,
 };
 
 // Their tags follow kFirstNumberTag, in this order. Add new ones at the end.
@@ -209,6 +211,10 @@ std::string encode_node_report(const NodeReport& report) {
   if (!report.disk_contents.empty())
     put_field(message, kDiskContents, truncate_report_text(report.disk_contents));
   if (report.drops_clients) put_field(message, kDropsClients, uint8_t{1});
+  if (!report.damaged_snapshot.empty())
+    put_field(message, kDamagedSnapshot, truncate_report_text(report.damaged_snapshot));
+  if (!report.transfer_error.empty())
+    put_field(message, kTransferError, truncate_report_text(report.transfer_error));
   uint8_t tag = kFirstNumberTag;
   for (const auto number : kReportNumbers) put_field(message, tag++, report.*number);
   return message;
@@ -252,6 +258,8 @@ std::optional<NodeReport> decode_node_report(std::string_view message) {
   report.shard_links = decode_shard_links(shard_links);
   fields->get(kMachine, kTextMax, report.machine);
   fields->get(kSnapshotError, kTextMax, report.snapshot_error);
+  fields->get(kDamagedSnapshot, kTextMax, report.damaged_snapshot);
+  fields->get(kTransferError, kTextMax, report.transfer_error);
   fields->get(kProxyError, kTextMax, report.proxy_error);
   fields->get(kTlsError, kTextMax, report.tls_error);
   fields->get(kTlsExpiringAuthority, kTextMax, report.tls_expiring_authority);

@@ -53,6 +53,8 @@ struct NodeReport {
   bool repairing = false;           // it is recovering lost data, and can't lead
   std::string machine{};            // the same for all nodes on one machine
   std::string snapshot_error{};     // why its last snapshot failed; empty: it did not
+  std::string damaged_snapshot{};   // the name of a file that it has set aside; empty: none
+  std::string transfer_error{};     // to whom it keeps failing to send a snapshot, and why
   std::string proxy_error{};        // why it can't proxy clients to the leader; empty: it can
   bool proxy_lacks_secret = false;  // because it has no secret in common with the leader
   uint64_t clients_max_by_fd_limit = 0;  // clients that the open-file limit allows

@@ -56,6 +56,8 @@ struct ProcessStatus {
   uint64_t disk_needed_bytes = 0;  // with this much free space, writes are accepted
   std::string disk_contents{};     // what fills the disk; empty above kLowDiskBytes
   bool files_lost = false;         // files that a restart needs were deleted
+  std::string damaged_snapshot{};  // SnapshotSurvey::damaged
+  std::string transfer_error{};    // SnapshotService::transfer_error()
   uint64_t sync_us = 0;            // of all syncs of the log together
   uint64_t resident_bytes = 0;     // of the process
   uint64_t usable_bytes = 0;       // memory that it may take

@@ -17,7 +17,6 @@
 #include "server/command/info/info.h"
 #include "server/net/on_pool.h"
 #include "server/process/loop/system_clocks.h"
-#include "storage/archive/archive.h"
 
 namespace raftkv::server {
 namespace {
@@ -59,14 +58,12 @@ std::string describe_disk_contents(const std::string& directory, uint64_t used_b
   return fmt::format("{}", fmt::join(parts, ", "));
 }
 
-// True if `directory` has a snapshot from which a restart could replay a log that begins at
+// True if `files` include a snapshot from which a restart could replay a log that begins at
 // `first_index`. Files after `newest` do not count, because the log does not record them yet.
-bool has_older_start_point(const std::string& directory, raft::Index first_index,
-                           raft::Index newest) {
-  const auto files = storage::list_snapshots(directory);
-  return files && std::ranges::any_of(*files, [&](const storage::ArchivedSnapshot& file) {
-           return file.id.index + 1 >= first_index && file.id.index <= newest;
-         });
+bool has_start_point(const SnapshotSizes& files, raft::Index first_index, raft::Index newest) {
+  return std::ranges::any_of(files, [&](const auto& file) {
+    return file.first.index + 1 >= first_index && file.first.index <= newest;
+  });
 }
 
 }  // namespace
@@ -74,10 +71,13 @@ bool has_older_start_point(const std::string& directory, raft::Index first_index
 struct NodePersistence::DiskSample {
   storage::SnapshotId snapshot;  // the newest one when the sample was begun
   raft::Index first_index = 0;   // of the log, at that time
-  bool snapshot_is_missing = false;
-  bool can_restart = true;  // as far as snapshots are concerned
+  Result<SnapshotSurvey> survey{};
   std::optional<uint64_t> free_bytes{};
   std::string contents{};
+
+  bool snapshot_is_missing() const {
+    return snapshot.index != 0 && survey && !survey->sizes.contains(snapshot);
+  }
 };
 
 NodePersistence::NodePersistence(const Config& config, uv_loop_t* loop, TurnLoop& turns,
@@ -112,29 +112,41 @@ void NodePersistence::tick(uint64_t now_us) {
   process_.flush = {
       .index = flush.index, .keys = flush.keys, .age_s = seconds_since(flush.time_us)};
   flushes_->check_archives();
-  report_disk_state();
+  storage_.snapshots().tick();
+  process_.transfer_error = storage_.snapshots().transfer_error();
+  SnapshotManager& snapshots = replica_->dataset().snapshots();
+  if (const raft::Index index = storage_.log().snapshot_recorded_ahead(); index != 0) {
+    snapshots.recorded(replica_->consensus(), index);
+  }
+  // An external replica that is given a damaged snapshot asks for it again.
+  if (const uint64_t syncs = replica_->stats().full_syncs;
+      std::exchange(full_syncs_, syncs) != syncs) {
+    storage_.snapshots().verify(
+        {.term = snapshots.newest().term, .index = snapshots.newest().index});
+  }
+  report_lost_files();
   sample_disk();
 }
 
-void NodePersistence::report_disk_state() {
-  const bool full = storage_.disk_full();
+void NodePersistence::report_lost_files() {
   process_.files_lost = storage_.files_lost();
-  if (process_.files_lost) {
-    if (!storage_.log().files_lost() || std::exchange(log_loss_reported_, true)) return;
-    events_.report(
-        Severity::kError, "disk",
-        fmt::format(
-            "Files in {} were deleted, or the volume is no longer available. This node can no "
-            "longer persist writes. Do not restart the node; run 'raftkv-cli doctor' for advice.",
-            config_.data_dir));
-  } else if (std::exchange(disk_full_reported_, full) != full) {
-    events_.report(
-        full ? Severity::kError : Severity::kGood, "disk",
-        full ? fmt::format("the disk containing {} is full or nearly full; writes are refused "
-                           "until space is freed",
-                           config_.data_dir)
-             : fmt::format("the disk containing {} has free space again", config_.data_dir));
-  }
+  if (!storage_.log().files_lost() || std::exchange(log_loss_reported_, true)) return;
+  events_.report(Severity::kError, "disk",
+                 fmt::format("Files in {} were deleted or truncated, or the volume is no longer "
+                             "available. This node can no longer persist writes. Do not restart "
+                             "the node; run 'raftkv-cli doctor' for advice.",
+                             config_.data_dir));
+}
+
+void NodePersistence::report_disk_space(bool full) {
+  if (std::exchange(disk_full_reported_, full) == full) return;
+  events_.report(
+      full ? Severity::kError : Severity::kGood, "disk",
+      full ? fmt::format("the disk containing {} is full or nearly full; writes are refused until "
+                         "{} is free (currently {})",
+                         config_.data_dir, human_bytes(process_.disk_needed_bytes),
+                         human_bytes(process_.disk_free_bytes))
+           : fmt::format("the disk containing {} has free space again", config_.data_dir));
 }
 
 // Uses the thread pool, because a network file system may hang.
@@ -143,19 +155,13 @@ void NodePersistence::sample_disk() {
   const raft::SnapshotMeta& newest = replica_->dataset().snapshots().newest();
   const auto sample = std::make_shared<DiskSample>(DiskSample{
       {.term = newest.term, .index = newest.index}, replica_->consensus().first_index()});
+  snapshot_sizes_.try_emplace(sample->snapshot, snapshot_status().bytes);
   on_pool(
       loop_,
-      [sample, directory = config_.data_dir, &log = storage_.log()] {
-        const std::string file =
-            directory + "/snapshots/" + storage::snapshot_name(sample->snapshot);
+      [sample, directory = config_.data_dir, sizes = snapshot_sizes_, &log = storage_.log()] {
+        sample->survey = survey_snapshots(directory + "/snapshots", sizes);
+        if (sample->snapshot_is_missing()) log.check_files();  // they may have gone with it
         std::error_code error;
-        sample->snapshot_is_missing =
-            sample->snapshot.index != 0 && !std::filesystem::exists(file, error) && !error;
-        if (sample->snapshot_is_missing) {
-          log.check_files();  // they may have gone with it
-          sample->can_restart = has_older_start_point(directory + "/snapshots", sample->first_index,
-                                                      sample->snapshot.index);
-        }
         const std::filesystem::space_info space = std::filesystem::space(directory, error);
         if (error) return;
         sample->free_bytes = space.available;
@@ -171,25 +177,36 @@ void NodePersistence::sample_disk() {
 void NodePersistence::on_disk_sample(const DiskSample& sample) {
   SnapshotManager& snapshots = replica_->dataset().snapshots();
   if (storage_.log().files_lost()) snapshots.on_log_lost(replica_->consensus());
-  storage_.set_snapshot_lost(!sample.can_restart &&
-                             sample.snapshot.index == snapshots.newest().index);
-  report_disk_state();
-  if (sample.snapshot_is_missing && sample.snapshot.index == snapshots.status().index) {
-    snapshots.on_newest_file_missing();
-    const bool waits = !sample.can_restart && !storage_.log().files_lost();
-    events_.report(
-        Severity::kWarning, "disk",
-        fmt::format("The newest snapshot, {}, was deleted.{}",
-                    storage::snapshot_name(sample.snapshot),
-                    waits ? " Writes are refused until a new snapshot has been taken." : ""));
-  }
+  if (sample.survey) on_snapshot_survey(sample, *sample.survey);
+  report_lost_files();
   if (!sample.free_bytes) return;
   process_.disk_free_bytes = *sample.free_bytes;
-  process_.disk_needed_bytes = storage_.log().free_bytes_needed();
+  process_.disk_needed_bytes =
+      storage_.log().free_bytes_needed() + storage_.snapshots().refused_bytes();
   process_.disk_contents = sample.contents;
+  if (!process_.files_lost) report_disk_space(storage_.disk_full());
   // Until the newest snapshot is loaded, it may turn out to be damaged, and older files be needed.
   if (replica_->dataset().awaits_snapshot()) return;
   snapshots.set_disk_space(replica_->state(), *sample.free_bytes, process_.disk_needed_bytes);
+}
+
+void NodePersistence::on_snapshot_survey(const DiskSample& sample, const SnapshotSurvey& survey) {
+  snapshot_sizes_ = survey.sizes;
+  process_.damaged_snapshot = survey.damaged;
+  storage_.snapshots().set_receivable_bytes(survey.receivable_bytes);
+  SnapshotManager& snapshots = replica_->dataset().snapshots();
+  const raft::Index index = sample.snapshot.index;
+  const bool lost =
+      sample.snapshot_is_missing() && !has_start_point(survey.sizes, sample.first_index, index);
+  storage_.set_snapshot_lost(lost && index == snapshots.newest().index);
+  if (!sample.snapshot_is_missing() || index != snapshots.status().index) return;
+  snapshots.on_newest_file_missing();
+  const bool waits = lost && !storage_.log().files_lost();
+  events_.report(
+      Severity::kWarning, "disk",
+      fmt::format("The newest snapshot, {}, was deleted or damaged.{}",
+                  storage::snapshot_name(sample.snapshot),
+                  waits ? " Writes are refused until a new snapshot has been taken." : ""));
 }
 
 DiskStats NodePersistence::disk() const {
@@ -228,6 +245,8 @@ Result<SnapshotFileInfo> NodePersistence::snapshot_file() {
 
 Result<std::string> NodePersistence::read_snapshot(uint64_t index, uint64_t term, uint64_t offset,
                                                    uint64_t count) {
+  // Otherwise a backup or an export would download a damaged file again and again.
+  if (offset == 0) storage_.snapshots().verify({.term = term, .index = index});
   return snapshot_reads_->read({.term = term, .index = index}, offset, count, monotonic_clock_us());
 }
 

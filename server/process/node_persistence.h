@@ -16,6 +16,7 @@
 #include "server/process/persistence/flush_archiver.h"
 #include "server/process/persistence/log_reads.h"
 #include "server/process/persistence/snapshot_reads.h"
+#include "server/process/persistence/snapshot_survey.h"
 
 namespace raftkv::server {
 
@@ -56,9 +57,11 @@ class NodePersistence final : public Persistence {
  private:
   struct DiskSample;
 
-  void report_disk_state();
+  void report_lost_files();
+  void report_disk_space(bool full);
   void sample_disk();
   void on_disk_sample(const DiskSample& sample);
+  void on_snapshot_survey(const DiskSample& sample, const SnapshotSurvey& survey);
   uint64_t seconds_since(uint64_t log_time_us) const;
 
   const Config& config_;
@@ -72,6 +75,8 @@ class NodePersistence final : public Persistence {
   std::optional<SnapshotReads> snapshot_reads_;
   std::optional<LogReads> log_reads_;
   std::optional<FlushArchiver> flushes_;
+  SnapshotSizes snapshot_sizes_;  // at the last sample
+  uint64_t full_syncs_ = 0;       // at the last tick
   bool disk_full_reported_ = false;
   bool log_loss_reported_ = false;
   bool sampling_disk_ = false;  // on the thread pool

@@ -4,6 +4,7 @@
 #include <glog/logging.h>
 #include <sysexits.h>
 
+#include <filesystem>
 #include <functional>
 #include <mutex>
 #include <vector>
@@ -16,6 +17,24 @@
 #include "storage/log/rocksdb/directory_log.h"
 
 namespace raftkv::server {
+namespace {
+
+// A node that has a log may start with any amount of free space, because it can still serve reads.
+Result<> check_room_for_new_log(const std::string& data_dir, const storage::RocksLogOptions& log) {
+  RAFTKV_TRY(storage::check_log_is_not_lost(data_dir));
+  std::error_code error;
+  if (std::filesystem::exists(data_dir + "/log/CURRENT", error)) return {};
+  const uint64_t free = std::filesystem::space(data_dir, error).available;
+  const uint64_t needed = storage::free_bytes_for_new_log(log);
+  if (error || free >= needed) return {};
+  return make_error(
+      ErrorCode::kDiskFull,
+      fmt::format("the disk containing {} has {} of free space, but a new node needs at least {} "
+                  "to accept writes; free up disk space, or specify a different --data_dir",
+                  data_dir, human_bytes(free), human_bytes(needed)));
+}
+
+}  // namespace
 
 NodeStorage::NodeStorage(Config& config, uv_loop_t* loop, PeerLoop& peer_loop,
                          const ReplicaSlot& replica, DataDirectory& directory,
@@ -47,6 +66,7 @@ Result<> NodeStorage::open_log(raft::RecoveredState& recovered) {
   storage::RocksLogOptions log;
   log.memtable_bytes /= small_machine_divisor(usable_memory());
   log.first_flush_bytes = per_node_offset(config_.node_id, log.memtable_bytes);
+  RAFTKV_TRY(check_room_for_new_log(config_.data_dir, log));
   auto store = RAFTKV_TRY(storage::open_log(config_.data_dir, log));
   store_ = std::move(store);
   const raft::Options& node = config_.replica.raft;
@@ -104,7 +124,9 @@ void NodeStorage::start_writer() {
                          "; exiting, because earlier writes may also have been lost. Check the "
                          "disk, then restart the node",
                      EX_IOERR);  // packaging/raftkv.service does not restart it then
-      });
+      },
+      storage::LogWriterOptions{
+          .compact_ahead = std::bind_front(&storage::RocksLogStore::compact_ahead, store_.get())});
 }
 
 // Under the consensus lock. True if the main thread must run a turn for these writes, or, if there

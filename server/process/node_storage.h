@@ -59,7 +59,10 @@ class NodeStorage {
   void persist(raft::DiskWrite write) { writer_->submit(std::move(write)); }
   // Any thread that runs the core. False before the start and after close(), when nothing is
   // written.
-  bool disk_full() const { return writer_ != nullptr && (writer_->disk_full() || snapshot_lost_); }
+  bool disk_full() const {
+    return writer_ != nullptr &&
+           (writer_->disk_full() || snapshot_lost_ || snapshots_.refused_bytes() != 0);
+  }
   // True if a restart would not find the data. Then disk_full() is true, too.
   bool files_lost() const { return store_->files_lost() || snapshot_lost_; }
   // Sets whether every snapshot that a restart could use was deleted. Unlike after a loss of its

@@ -7,7 +7,9 @@
 
 #include <algorithm>
 #include <array>
+#include <atomic>
 #include <cerrno>
+#include <csignal>
 #include <cstring>
 #include <new>
 #include <utility>
@@ -16,6 +18,36 @@
 #include "server/replica/format/payload.h"
 
 namespace raftkv::server {
+namespace {
+
+std::atomic<char*> guarded_page = nullptr;
+size_t guarded_bytes = 0;
+struct sigaction previous_bus_action;
+
+void on_bus_error(int signal, siginfo_t* info, void* /*context*/) {
+  char* const page = guarded_page;
+  const char* const address = static_cast<const char*>(info->si_addr);
+  if (page != nullptr && address >= page && address < page + guarded_bytes &&
+      ::mmap(page, guarded_bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED,
+             -1, 0) == page) {
+    return;
+  }
+  ::sigaction(signal, &previous_bus_action, nullptr);
+  ::raise(signal);
+}
+
+// If a mapped file is truncated, the next access raises SIGBUS. The process must survive that,
+// because the log may have been truncated too, so it continues with ordinary memory.
+void guard_against_truncation(void* page, size_t bytes) {
+  guarded_page = static_cast<char*>(page);
+  if (std::exchange(guarded_bytes, bytes) != 0) return;  // the handler is installed already
+  struct sigaction action{};
+  action.sa_sigaction = on_bus_error;
+  action.sa_flags = SA_SIGINFO;
+  ::sigaction(SIGBUS, &action, &previous_bus_action);
+}
+
+}  // namespace
 
 // The layout of the mapped file. It is never synced, so after a power failure it may hold anything.
 // At worst it then names a command that is not in the log, or a warning names the wrong command.
@@ -48,6 +80,7 @@ Result<CrashMarker> CrashMarker::open(const std::string& data_dir) {
   ::close(fd);
   errno = saved;
   if (memory == MAP_FAILED) return failure("map");
+  guard_against_truncation(memory, sizeof(Page));
 
   auto* page = static_cast<Page*>(memory);
   const CommandPosition last{page->progress.index, page->progress.ordinal};
@@ -64,7 +97,9 @@ Result<CrashMarker> CrashMarker::open(const std::string& data_dir) {
 }
 
 CrashMarker::~CrashMarker() {
-  if (page_ != nullptr) ::munmap(page_, sizeof(Page));
+  if (page_ == nullptr) return;
+  guarded_page = nullptr;
+  ::munmap(page_, sizeof(Page));
 }
 
 CrashMarker::CrashMarker(CrashMarker&& other) noexcept

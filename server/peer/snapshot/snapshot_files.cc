@@ -25,7 +25,6 @@ constexpr size_t kHashBytes = size_t{1} << 20;
 // Written bytes are pushed to the disk in pieces of this size. If the page cache collected a whole
 // snapshot, the large sync at its end would delay the log's syncs.
 constexpr uint64_t kSyncBytes = uint64_t{8} << 20;
-constexpr std::string_view kPartialPrefix = "incoming-";
 
 // Reads exactly `bytes` with pread(). The error is errno, or 0 if the file ends too early.
 std::expected<void, int> read_at(int fd, char* out, size_t bytes, uint64_t offset) {
@@ -188,6 +187,8 @@ struct FileSnapshotSink::State {
 };
 
 void FileSnapshotSink::State::open() {
+  // Recreates the directory if it was deleted; otherwise every transfer would fail.
+  ::mkdir(std::filesystem::path(path).parent_path().c_str(), 0700);
   remove_other_partials(path);
   fd = Descriptor(::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644));
   if (!fd.valid()) return fail(errno);

@@ -7,6 +7,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <string_view>
 
 #include "base/error.h"
 #include "server/peer/snapshot_io.h"
@@ -33,6 +34,8 @@ class FileSnapshotSource final : public SnapshotSource {
   std::shared_ptr<const File> file_;
   const SnapshotOffer offer_;
 };
+
+inline constexpr std::string_view kPartialPrefix = "incoming-";
 
 // The file name of a snapshot that is not complete yet. Each snapshot gets a different name. A sink
 // with such a name deletes the partial files of other snapshots in its directory.

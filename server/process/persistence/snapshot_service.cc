@@ -9,8 +9,11 @@
 
 #include "base/plural.h"
 #include "raft/codec.h"
+#include "server/command/info/info.h"
 #include "server/net/on_pool.h"
 #include "server/peer/snapshot/snapshot_files.h"
+#include "server/process/loop/system_clocks.h"
+#include "server/process/persistence/snapshot_survey.h"
 #include "server/replica/dataset/start_point.h"
 #include "storage/disk/sync_directory.h"
 
@@ -19,7 +22,6 @@ namespace raftkv::server {
 namespace {
 
 constexpr uint64_t kProgressIntervalMs = 2000;
-constexpr char kDamagedSuffix[] = ".damaged";
 
 storage::SnapshotId snapshot_id_from_meta(const raft::SnapshotMeta& meta) {
   return {.term = meta.term, .index = meta.index};
@@ -98,6 +100,8 @@ Result<std::string> SnapshotService::open(const std::string& data_dir, storage::
   directory_ = std::move(directory);
   auto start = RAFTKV_TRY(find_start_point(log, *directory_, options, recovered));
   awaited_ = start.snapshot;
+  if (const auto survey = survey_snapshots(directory_->path(), {}))
+    receivable_bytes_ = survey->receivable_bytes;
   return std::move(start.notice);
 }
 
@@ -157,16 +161,7 @@ void SnapshotService::finish_load() {
 void SnapshotService::fail_load(const std::string& why) {
   auto damaged = std::make_shared<bool>(true);
   on_pool(
-      loop_,
-      [damaged, path = path_of(awaited_), file = directory_->open(awaited_)] {
-        *damaged = !file || !storage::is_undamaged(**file);
-        std::error_code error;
-        if (*damaged) std::filesystem::rename(path, path + kDamagedSuffix, error);
-        if (auto synced = storage::sync_directory(std::filesystem::path(path).parent_path());
-            !synced) {
-          LOG(ERROR) << synced.error();
-        }
-      },
+      loop_, [damaged, path = path_of(awaited_)] { *damaged = !verify_or_set_aside(path); },
       [this, damaged, why] {
         if (stopped_) return;
         const std::string path = path_of(awaited_);
@@ -183,9 +178,30 @@ void SnapshotService::fail_load(const std::string& why) {
       });
 }
 
+void SnapshotService::verify(storage::SnapshotId id) {
+  if (std::exchange(verifying_, true)) return;
+  on_pool(
+      loop_, [path = path_of(id)] { (void)verify_or_set_aside(path); },
+      [this] { verifying_ = false; });
+}
+
 // --- to other nodes ----------------------------------------------------------------------------
 
 void SnapshotService::send(raft::NodeId to, const raft::SnapshotMeta& meta) {
+  auto verified = std::make_shared<Result<>>();
+  on_pool(
+      loop_,
+      [verified, path = path_of(snapshot_id_from_meta(meta))] {
+        *verified = verify_or_set_aside(path);
+      },
+      [this, verified, to, meta] {
+        if (stopped_) return;
+        if (!*verified) return fail_transfer(to, verified->error());
+        transfer(to, meta);
+      });
+}
+
+void SnapshotService::transfer(raft::NodeId to, const raft::SnapshotMeta& meta) {
   std::string bytes;
   raft::encode_snapshot_meta(meta, bytes);
   const std::lock_guard lock(peer_loop_->lock());
@@ -193,31 +209,46 @@ void SnapshotService::send(raft::NodeId to, const raft::SnapshotMeta& meta) {
       peer_loop_->get(), path_of(snapshot_id_from_meta(meta)), std::move(bytes),
       [this, to, index = meta.index](Result<std::shared_ptr<SnapshotSource>> source) {
         if (stopped_) return;
-        if (!source) {
-          LOG(ERROR) << "could not send the snapshot at index " << index << " to node " << to
-                     << ": " << source.error();
-          return sent(to, 0);
-        }
+        if (!source) return sent(to, std::unexpected(source.error()));
         LOG(INFO) << "sending the snapshot at index " << index << " to node " << to << ", "
                   << (*source)->offer().size << " bytes";
-        peers_->send_snapshot(to, std::move(*source), [this, to, index](SnapshotResult result) {
-          if (stopped_) return;
-          if (result) {
-            LOG(INFO) << "node " << to << " has installed the snapshot at index " << *result;
-          } else {
-            LOG(WARNING) << "could not transfer the snapshot at index " << index << " to node "
-                         << to << ": " << result.error();
-          }
-          sent(to, result.value_or(0));
+        peers_->send_snapshot(to, std::move(*source), [this, to](const SnapshotResult& result) {
+          if (!stopped_) sent(to, result);
         });
       });
 }
 
-// Reports the end of a snapshot transfer to the main thread (`index` 0: it failed). Peer loop only.
-void SnapshotService::sent(raft::NodeId to, raft::Index index) {
-  peer_loop_->post([this, to, index] {
-    if (!stopped_) replica_->dataset().snapshot_sent(to, index);
+// Reports the end of a snapshot transfer to the main thread. Peer loop only.
+void SnapshotService::sent(raft::NodeId to, const SnapshotResult& result) {
+  peer_loop_->post([this, to, result] {
+    if (stopped_) return;
+    if (!result) return fail_transfer(to, result.error());
+    LOG(INFO) << "node " << to << " has installed the snapshot at index " << *result;
+    transfer_failures_.forget(to);
+    replica_->dataset().snapshot_sent(to, *result);
   });
+}
+
+// The core retries as soon as it learns of the failure, so tick() tells it only after a delay.
+void SnapshotService::fail_transfer(raft::NodeId to, const Error& error) {
+  LOG(WARNING) << "could not transfer the snapshot to node " << to << ": " << error;
+  transfer_failures_.failed(to, error.text, monotonic_clock_us());
+}
+
+void SnapshotService::tick() {
+  for (const raft::NodeId to : transfer_failures_.take_due(monotonic_clock_us())) {
+    replica_->dataset().snapshot_sent(to, 0);
+  }
+  // Another leader may have had the log entries instead.
+  if (replica_->state().applied_index() >= refused_index_) refused_bytes_ = 0;
+}
+
+std::string SnapshotService::transfer_error() const {
+  for (const raft::PeerStatus& peer : replica_->consensus().status().peers) {
+    if (peer.match + 1 >= replica_->consensus().first_index()) continue;
+    if (std::string text = transfer_failures_.describe(peer.id); !text.empty()) return text;
+  }
+  return "";
 }
 
 // --- from other nodes --------------------------------------------------------------------------
@@ -232,6 +263,14 @@ Result<std::unique_ptr<SnapshotSink>> SnapshotService::offered(uint64_t from,
     return std::unexpected(
         fmt::format("this node already has the log entries up to index {}", meta->index));
   }
+  if (offer.size > receivable_bytes_) {
+    refused_index_ = meta->index;
+    refused_bytes_ = offer.size;
+    return make_error(ErrorCode::kDiskFull,
+                      fmt::format("the receiver's disk has no room for a snapshot of {}",
+                                  human_bytes(offer.size)));
+  }
+  refused_bytes_ = 0;
   LOG(INFO) << "receiving a snapshot at index " << meta->index << " from node " << from << ", "
             << offer.size << " bytes";
   return std::make_unique<FileSnapshotSink>(

@@ -17,6 +17,7 @@
 #include "server/peer/snapshot_io.h"
 #include "server/peer/transport/transport.h"
 #include "server/process/loop/peer_loop.h"
+#include "server/process/persistence/transfer_failures.h"
 #include "server/replica/replica.h"
 #include "storage/log/log_store.h"
 #include "storage/snapshot/snapshot_directory.h"
@@ -54,10 +55,24 @@ class SnapshotService {
   void load(const raft::SnapshotMeta& meta);
   // The progress while a snapshot is being loaded, for INFO.
   std::optional<LoadStatus> load_progress() const;
+  // Verifies a file in the background, and sets it aside if it is damaged. Does nothing while an
+  // earlier call is in progress.
+  void verify(storage::SnapshotId id);
 
   // --- to and from other nodes -----------------------------------------------------------------
 
   void send(raft::NodeId to, const raft::SnapshotMeta& meta);
+  // Call this periodically. Allows failed transfers to be retried.
+  void tick();
+  // Names a follower to which transfers keep failing, and the error. Empty if there is none.
+  std::string transfer_error() const;
+  // Call this periodically. Larger snapshots are refused.
+  void set_receivable_bytes(uint64_t bytes) { receivable_bytes_ = bytes; }
+  // Any thread. The size of a snapshot that this node needs but has no room for, or 0.
+  uint64_t refused_bytes() const {
+    const uint64_t bytes = refused_bytes_;
+    return bytes > receivable_bytes_ ? bytes : 0;
+  }
   // These two are callbacks of the peer loop.
   Result<std::unique_ptr<SnapshotSink>> offered(uint64_t from, const SnapshotOffer& offer);
   void received(uint64_t from, const SnapshotOffer& offer, std::unique_ptr<SnapshotSink> sink,
@@ -70,7 +85,9 @@ class SnapshotService {
   class Load;
   struct Install;
 
-  void sent(raft::NodeId to, raft::Index index);
+  void transfer(raft::NodeId to, const raft::SnapshotMeta& meta);
+  void sent(raft::NodeId to, const SnapshotResult& result);
+  void fail_transfer(raft::NodeId to, const Error& error);
   void begin_load(storage::SnapshotId id);
   void finish_load();
   void fail_load(const std::string& why);
@@ -95,6 +112,11 @@ class SnapshotService {
   uv_timer_t progress_timer_{};
   std::unique_ptr<Install> install_;
   bool installing_ = false;  // under the consensus lock: install_ is set, or about to be
+  bool verifying_ = false;
+  TransferFailures transfer_failures_;
+  std::atomic<uint64_t> receivable_bytes_ = UINT64_MAX;
+  std::atomic<uint64_t> refused_bytes_ = 0;  // of the last offer, if it did not fit
+  std::atomic<raft::Index> refused_index_ = 0;
 };
 
 }  // namespace raftkv::server

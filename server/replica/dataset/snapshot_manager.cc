@@ -29,6 +29,9 @@ constexpr uint64_t kFreedLogBytesMin = uint64_t{32} << 20;
 constexpr uint64_t kSnapshotPerFreedLogMax = 8;
 // What must remain free beside a new file, for the log to record it.
 constexpr uint64_t kSpareBytes = uint64_t{8} << 20;
+// Each attempt at a snapshot that does not fit fills the disk, so the next one waits this much
+// longer. It is still made, because the size of a snapshot is only an estimate.
+constexpr uint64_t kRetryWithoutRoomUs = 300'000'000;
 
 storage::SnapshotId to_snapshot_id(const raft::SnapshotMeta& meta) {
   return {.term = meta.term, .index = meta.index};
@@ -47,13 +50,15 @@ SnapshotManager::SnapshotManager(SnapshotManagerOptions options, storage::Snapsh
       lost_snapshot_index_(lost),
       newest_bytes_(snapshot_file_bytes(newest)) {
   status_.index = status_.recorded_index = newest.index;
+  status_.bytes = newest_bytes_;
 }
 
 bool SnapshotManager::is_automatic_snapshot_due() const {
   // Without a log, the data directory may be the mount point of a volume that is gone.
   if (log_lost_) return false;
+  const bool lacks_room = !status_.error.empty() && !next_snapshot_fits_;
   return (trigger_.due(newest_bytes_) || is_due_for_space() || newest_file_is_missing()) &&
-         clock_() >= retry_at_us_;
+         clock_() >= retry_at_us_ + (lacks_room ? kRetryWithoutRoomUs : 0);
 }
 
 bool SnapshotManager::is_due_for_space() const {
@@ -188,7 +193,7 @@ void SnapshotManager::on_job_finished(Consensus& consensus, uint64_t wall_us) {
 
 void SnapshotManager::replace_newest(const raft::SnapshotMeta& meta, uint64_t wall_us) {
   previous_snapshot_ = to_snapshot_id(std::exchange(newest_, meta));
-  newest_bytes_ = snapshot_file_bytes(meta);
+  status_.bytes = newest_bytes_ = snapshot_file_bytes(meta);
   newest_in_log_metadata_ = false;
   status_.in_progress = false;
   status_.index = meta.index;

@@ -11,6 +11,7 @@ from pathlib import Path
 from tests.harness.cluster import ONE_LEADER, TIME_FACTOR, Cluster, main, until
 from tests.harness.pages import blocks_of
 from tests.harness.wire import ErrorReply
+from tests.integration.storage.recovery_test import flip
 
 REFUSAL = "MISCONF writes are refused because files were deleted from this node's data directory"
 
@@ -191,6 +192,59 @@ class DeletedFiles(unittest.TestCase):
         resource.setrlimit(resource.RLIMIT_NOFILE, (512, hard))
         with Cluster(1, ["--maxclients=100"]) as cluster:
             self.assertEqual(resource.prlimit(cluster.nodes[0].process.pid, resource.RLIMIT_NOFILE), (hard, hard))
+
+    def test_the_data_can_be_exported_after_every_file_was_emptied(self):
+        with Cluster(1, ONE_LEADER) as cluster:
+            node = cluster.nodes[0]
+            self.assertEqual(node.call("SET", "key", "kept"), "OK")
+            for name in ("applying", "IDENTITY", "log/CURRENT", "log/MANIFEST-*", "log/*.log"):
+                os.truncate(max(Path(node.data_dir).glob(name)), 0)
+            wait_noticed(node)
+            exported = cluster.run_cli("export", "--out", dump := os.path.join(cluster.home, "dump.rdb"))
+            self.assertEqual(exported.returncode, 0, exported)
+            self.assert_has_the_key(dump, b"kept")
+
+
+class DamagedSnapshot(unittest.TestCase):
+    def save(self, node):
+        self.assertEqual(node.call("SET", "key", os.urandom(100_000)), "OK")
+        self.assertEqual(node.call("SAVE"), "OK")
+        (file,) = Path(node.data_dir).glob("snapshots/*.rdb")
+        return file
+
+    def wait_doctor_names(self, cluster, node):
+        until(lambda: f"A snapshot on n{node.id} was damaged" in cluster.run_cli("doctor").stdout, 10, "the doctor names the node", 0.1)
+
+    def test_it_is_replaced_instead_of_being_sent(self):
+        with Cluster(1, ["--log_tail_entries=0", *ONE_LEADER], spare=1) as cluster:
+            leader = cluster.nodes[0]
+            flip(self.save(leader), 50_000)
+            joining = cluster.new_node(2)
+            until(joining.answers, 20, f"{joining} answers")
+            shutil.rmtree(joining.data_dir + "/snapshots")  # must not make the transfer fail either
+            added = cluster.run_cli("members", "add", "--id", "2", "--client", f"{joining.host}:{joining.port}", "--peer", f"{joining.host}:{joining.peer_port}")
+            self.assertEqual(added.returncode, 0, added)
+            self.assertEqual(joining.log_tail(1000).count("receiving a snapshot at"), 1)
+            self.wait_doctor_names(cluster, leader)
+
+    def test_it_is_replaced_after_a_truncation_or_a_download(self):
+        with Cluster(1, ["--log_tail_entries=0", *ONE_LEADER]) as cluster:
+            node = cluster.nodes[0]
+            file, dump = self.save(node), os.path.join(cluster.home, "dump.rdb")
+            damaged = file.with_suffix(".rdb.damaged")
+            for reveal in (
+                lambda: os.truncate(file, 60_000),
+                lambda: cluster.run_cli("export", "--out", dump),
+                lambda: subprocess.run(["redis-cli", "-p", str(node.port), "--rdb", dump], capture_output=True, timeout=60),
+            ):
+                flip(file, 50_000)
+                reveal()
+                until(lambda: damaged.exists() and file.exists() and node.raft()["raft_disk_full"] == "0", 10, "another snapshot")
+                self.wait_doctor_names(cluster, node)
+                damaged.unlink()
+            node.kill()
+            cluster.start()
+            self.assertEqual(node.call("STRLEN", "key"), 100_000)
 
 
 if __name__ == "__main__":

@@ -175,6 +175,44 @@ class FreeingSpace(unittest.TestCase):
             until(lambda: int(node.raft()["raft_snapshot_index"]) != 0, 10, "a snapshot")
             until(lambda: free_bytes(node) >= 384 << 20 and node.call("SET", "key", "value") == "OK", 20, "writes go on")
 
+    def test_a_follower_compacts_its_log_while_appends_wait_for_space(self):
+        with SmallDisks(3, ["--snapshot_write_bytes=64KiB", *ONE_LEADER], disk_bytes=2 << 30) as cluster:
+            leader, full = cluster.wait_leader(), cluster.followers()[0]
+            self.assertEqual(leader.call("SET", "large", os.urandom(8 << 20)), "OK")  # two minutes, if the snapshot is throttled
+            overwrite(leader, 130)
+            cluster.wait_caught_up(full)
+            full.pause()
+            take_the_room(full, leave=60 << 20)
+            overwrite(leader, 4)
+            full.resume()
+            until(lambda: free_bytes(full) > 110 << 20, 30, "the log is freed")
+            self.assertEqual(full.call("SAVE"), "OK")
+            self.assertLess(int(full.raft()["raft_durable_index"]), int(full.raft()["raft_last_index"]), "the appends still wait")
+            until(lambda: f"The disk on n{full.id} is full" in doctor(cluster), 10, "the doctor names the disk", 0.1)
+            self.assertRegex(full.log_tail(100), r"writes are refused until 384.00M is free \(currently \d")
+            full.kill()
+            self.assertTrue(resize(full, cluster.disk_bytes))
+            cluster.wait_caught_up(full.start())
+            self.assertNotIn("resynced", full.log_tail(100))
+
+    def test_a_follower_refuses_a_snapshot_that_does_not_fit(self):
+        with SmallDisks(3, ["--log_tail_entries=0", *ONE_LEADER], disk_bytes=2 << 30) as cluster:
+            leader, full = cluster.wait_leader(), cluster.followers()[0]
+            until(lambda: len(glob.glob(full.data_dir + "/log/*.spare")) == 2, 20, "the log has all its files")
+            full.kill()
+            self.assertEqual(leader.call("SET", "large", os.urandom(30 << 20)), "OK")
+            self.assertEqual(leader.call("SAVE"), "OK")
+            take_the_room(leader, leave=420 << 20)  # so that it does not keep its log for the follower
+            until(lambda: not 0 < int(leader.raft()["raft_first_index"]) < 3, 30, "the log is compacted")
+            take_the_room(full, leave=20 << 20)
+            full.start()
+            until(lambda: "has no room for a snapshot of 30" in doctor(cluster), 30, "the doctor names the cause", 0.2)
+            self.assertRegex(doctor(cluster), f"The disk on n{full.id} is full.* once 414")
+            self.assertNotIn("receiving a snapshot", full.log_tail(100))
+            self.assertTrue(resize(full, cluster.disk_bytes))
+            cluster.wait_caught_up(full)
+            until(lambda: not says_full(full), 10, "the follower has room")
+
     def test_the_state_before_a_flush_is_not_given_up_for_space(self):
         with SmallDisks(1, ONE_LEADER, disk_bytes=2 << 30) as cluster:
             node = cluster.nodes[0]
@@ -255,6 +293,20 @@ class DiskFull(unittest.TestCase):
             node.start()
             cluster.wait_all()
             self.check(cluster, written)
+
+    def test_a_new_node_starts_only_if_it_has_room_for_writes(self):
+        with SmallDisks(1, flags=ONE_LEADER) as cluster:
+            node = cluster.nodes[0]
+            node.kill()
+            node.data_dir += "-new"
+            take_the_room(node, 384 << 20)
+            self.assertEqual(node.start().process.wait(20 * TIME_FACTOR), os.EX_TEMPFAIL)
+            self.assertRegex(node.log_tail(), r"has 38[\d.]+M of free space, but a new node needs at least 480.00M")
+            take_the_room(node, 481 << 20)
+            node.start()
+            until(lambda: len(glob.glob(node.data_dir + "/log/*.spare")) == 2, 20, "the log has all its files")
+            self.assertGreater(free_bytes(node), 352 << 20)
+            self.assertEqual(cluster.call("SET", "key", "value"), "OK")
 
     def test_an_import_that_does_not_fit_fails_temporarily(self):
         with SmallDisks(1, flags=ONE_LEADER) as cluster:

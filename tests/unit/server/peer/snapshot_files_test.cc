@@ -190,8 +190,8 @@ TEST_F(SnapshotFilesTest, PartialFilesOfOtherSnapshotsAreDeleted) {
   EXPECT_TRUE(fs::exists(path("snapshot.rdb")));
 }
 
-TEST_F(SnapshotFilesTest, ADirectoryThatIsNotThereIsAnError) {
-  FileSnapshotSink sink(loop_.get(), path("nowhere/file"), offer_of("x"));
+TEST_F(SnapshotFilesTest, AMissingDataDirectoryIsAnError) {
+  FileSnapshotSink sink(loop_.get(), path("nowhere/snapshots/file"), offer_of("x"));
   const auto opened = open(sink);
   ASSERT_FALSE(opened);
   EXPECT_THAT(opened.error().text, HasSubstr("No such file"));

@@ -237,6 +237,19 @@ TEST(SnapshotLifecycle, AFailedOneIsTriedAgainLater) {
   EXPECT_EQ(node.replica().snapshot_status().error, "");
 }
 
+TEST(SnapshotLifecycle, AFailedOneThatDoesNotFitWaitsForRoom) {
+  OneNode node(every(30));
+  node.snapshot_files().fail_next_write("no space left on device");
+  write_range(node, 0, 40);
+  for (const uint64_t free_bytes : {uint64_t{0}, uint64_t{1} << 30}) {
+    node.replica().dataset().snapshots().set_disk_space(node.replica().state(), free_bytes, 0);
+    node.pass_ms(11'000);
+    write_range(node, 40, 41);
+    node.settle();
+    EXPECT_EQ(node.replica().snapshot_status().index != 0, free_bytes != 0);
+  }
+}
+
 TEST(SnapshotLifecycle, SessionsThatExecuteOnceComeBackToo) {
   OneNode node(every(0));
   std::string id;
