@@ -28,7 +28,7 @@ stage="$(mktemp -d)"
 trap 'rm -rf "$stage"' EXIT
 source="$stage/raftkv"
 install -D -t "$source/bin" "$(build_dir)"/raftkv-{server,cli}
-cp -r "$ROOT"/{CHANGELOG.md,README.md,docs,packaging,packaging/debian} "$source"
+cp -r "$ROOT"/{CHANGELOG.md,NOTICE,README.md,docs,packaging,packaging/debian} "$source"
 
 version="$("$source/bin/raftkv-cli" --version | cut -d ' ' -f 2)"
 # The packages depend on this release's libraries, so each release has its own: 1.0.0+deb13.

@@ -109,7 +109,7 @@ done >"$stage/$name/licenses/PACKAGES"
 cp -rL /usr/share/common-licenses "$stage/$name/licenses/"
 
 install -D -t "$stage/$name/scripts" "$ROOT"/scripts/{lib,start_cluster,stop_cluster}.sh
-cp -r "$ROOT"/{CHANGELOG.md,LICENSE,docs,packaging/tarball/README.md} "$stage/$name/"
+cp -r "$ROOT"/{CHANGELOG.md,LICENSE,NOTICE,docs,packaging/tarball/README.md} "$stage/$name/"
 mkdir -p "$out"
 tar -C "$stage" --sort=name --owner=0 --group=0 --numeric-owner --mode=u+rw,go=rX --mtime="@$(source_date)" -c "$name" |
   gzip -n >"$out/$name.tar.gz"
