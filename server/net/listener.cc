@@ -36,16 +36,9 @@ constexpr size_t kDescriptorsPerLoop = 4;
 
 constexpr std::string_view kTooManyClients = "-ERR max number of clients reached\r\n";
 constexpr std::string_view kProtectedMode =
-    "-DENIED Redis is running in protected mode because protected mode is enabled and no password "
-    "is set for the default user. In this mode connections are only accepted from the loopback "
-    "interface. If you want to connect from external computers to Redis you may adopt one of the "
-    "following solutions: 1) Set up a password: write it to a file and start each node with "
-    "--requirepass_file=FILE. 2) Just disable protected mode sending the command 'CONFIG SET "
-    "protected-mode no' from the loopback interface by connecting to Redis from the same host the "
-    "server is running, however MAKE SURE Redis is not publicly accessible from internet if you do "
-    "so. Start the server with --protected_mode=false to make this change permanent. NOTE: You "
-    "only need to do one of the above things in order for the server to start accepting "
-    "connections from the outside.\r\n";
+    "-DENIED Redis is running in protected mode. This node has no password, so it serves only "
+    "clients on its own machine. Set a password with --requirepass_file on all nodes, or use "
+    "--protected_mode=false if you trust everyone who can reach this port.\r\n";
 constexpr std::string_view kTlsRequired =
     "-NOTLS this port requires TLS: connect with rediss:// or --tls\r\n";
 constexpr std::string_view kLeaderLacksPassword =

@@ -182,7 +182,7 @@ std::span<const CommandSpec> changes_commands() {
                                                .flags = 0,
                                                .keys = {},
                                                .group = "raft",
-                                               .summary = "A container for change stream commands.",
+                                               .summary = "Manages change streams.",
                                                .since = "7.0.0",
                                                .complexity = "Depends on the subcommand.",
                                                .subcommands = kChangesSubcommands}};

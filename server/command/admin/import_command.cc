@@ -112,17 +112,16 @@ constexpr CommandSpec kImportSubcommands[] = {
 }  // namespace
 
 std::span<const CommandSpec> import_commands() {
-  static constexpr CommandSpec kCommands[] = {
-      {.name = "raft.import",
-       .arity = -2,
-       .flags = 0,
-       .keys = {},
-       .group = "raft",
-       .summary = "A container for internal commands that import data.",
-       .since = "7.0.0",
-       .complexity = "Depends on the subcommand.",
-       .subcommands = kImportSubcommands,
-       .internal = true}};
+  static constexpr CommandSpec kCommands[] = {{.name = "raft.import",
+                                               .arity = -2,
+                                               .flags = 0,
+                                               .keys = {},
+                                               .group = "raft",
+                                               .summary = "Imports data for raftkv-cli.",
+                                               .since = "7.0.0",
+                                               .complexity = "Depends on the subcommand.",
+                                               .subcommands = kImportSubcommands,
+                                               .internal = true}};
   return kCommands;
 }
 

@@ -79,8 +79,7 @@ std::span<const CommandSpec> commands() {
        .group = "bloom",
        .summary = "Adds multiple items to a Bloom filter, creating the filter if necessary.",
        .since = "1.0.0",
-       .complexity = "O(K*N), "
-                     "where K is the number of hash functions and N is the number of items",
+       .complexity = "O(K*N), for N items and K hash functions across all sub-filters",
        .arguments = kItemsArguments},
       {.name = "bf.insert",
        .arity = -4,
@@ -92,8 +91,7 @@ std::span<const CommandSpec> commands() {
        .summary = "Adds items to a Bloom filter, creating the filter with the given options "
                   "if necessary.",
        .since = "1.0.0",
-       .complexity = "O(K*N), "
-                     "where K is the number of hash functions and N is the number of items",
+       .complexity = "O(K*N), for N items and K hash functions across all sub-filters",
        .arguments = kInsertArguments},
       {.name = "bf.exists",
        .arity = 3,
@@ -113,8 +111,7 @@ std::span<const CommandSpec> commands() {
        .group = "bloom",
        .summary = "Checks whether each given item may have been added to a Bloom filter.",
        .since = "1.0.0",
-       .complexity = "O(K*N), "
-                     "where K is the number of hash functions and N is the number of items",
+       .complexity = "O(K*N), for N items and K hash functions across all sub-filters",
        .arguments = kItemsArguments},
       {.name = "bf.card",
        .arity = 2,

@@ -201,7 +201,7 @@ CommandSpec backup_command() {
           .flags = 0,
           .keys = {},
           .group = "raft",
-          .summary = "A container for internal backup commands.",
+          .summary = "Controls backups for raftkv-cli.",
           .since = "7.0.0",
           .complexity = "Depends on the subcommand.",
           .subcommands = kBackupSubcommands,

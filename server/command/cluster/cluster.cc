@@ -558,7 +558,7 @@ std::span<const CommandSpec> cluster_commands() {
        .flags = 0,
        .keys = {},
        .group = "cluster",
-       .summary = "A container for cluster commands.",
+       .summary = "Describes nodes, shards and hash slots.",
        .since = "3.0.0",
        .complexity = "Depends on the subcommand.",
        .subcommands = cluster_subcommands()},

@@ -295,17 +295,16 @@ uint64_t handoff_pause_us(Args args) {
 }
 
 std::span<const CommandSpec> shard_commands() {
-  static const CommandSpec kCommands[] = {
-      {.name = "raft.shard",
-       .arity = -2,
-       .flags = 0,
-       .keys = {},
-       .group = "raft",
-       .summary = "A container for internal shard management commands.",
-       .since = "7.0.0",
-       .complexity = "Depends on the subcommand.",
-       .subcommands = shard_subcommands(),
-       .internal = true}};
+  static const CommandSpec kCommands[] = {{.name = "raft.shard",
+                                           .arity = -2,
+                                           .flags = 0,
+                                           .keys = {},
+                                           .group = "raft",
+                                           .summary = "Manages shards for raftkv-cli.",
+                                           .since = "7.0.0",
+                                           .complexity = "Depends on the subcommand.",
+                                           .subcommands = shard_subcommands(),
+                                           .internal = true}};
   return kCommands;
 }
 

@@ -97,7 +97,7 @@ std::span<const CommandSpec> snapshot_commands() {
        .flags = 0,
        .keys = {},
        .group = "raft",
-       .summary = "A container for commands that read this node's snapshot files.",
+       .summary = "Reads this node's snapshot files.",
        .since = "7.0.0",
        .complexity = "Depends on the subcommand.",
        .subcommands = snapshot_subcommands(),

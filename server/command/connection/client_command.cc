@@ -434,7 +434,7 @@ CommandSpec client_command() {
           .flags = 0,
           .keys = {},
           .group = "connection",
-          .summary = "A container for commands that manage client connections.",
+          .summary = "Manages client connections.",
           .since = "2.4.0",
           .complexity = "Depends on the subcommand.",
           .subcommands = kSubcommands};

@@ -448,7 +448,7 @@ std::span<const CommandSpec> generic_commands() {
        .flags = 0,
        .keys = {},
        .group = "generic",
-       .summary = "A container for commands that inspect the value stored at a key.",
+       .summary = "Inspects the value stored at a key.",
        .since = "2.2.3",
        .complexity = "Depends on the subcommand.",
        .subcommands = kObjectCommands},

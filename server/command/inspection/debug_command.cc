@@ -206,7 +206,7 @@ std::span<const CommandSpec> debug_commands() {
        .keys = {},
        .session = SessionOperation::kDebug,
        .group = "server",
-       .summary = "A container for debugging commands.",
+       .summary = "Provides aids for tests and troubleshooting.",
        .since = "1.0.0",
        .complexity = "Depends on the subcommand.",
        .arguments = kArguments,

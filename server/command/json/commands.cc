@@ -345,7 +345,7 @@ std::span<const CommandSpec> commands() {
        .flags = 0,
        .keys = {},
        .group = "json",
-       .summary = "A container for commands that inspect a JSON document.",
+       .summary = "Inspects a JSON document.",
        .since = "1.0.0",
        .complexity = "Depends on the subcommand.",
        .subcommands = kDebugCommands},

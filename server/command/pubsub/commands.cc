@@ -129,7 +129,7 @@ std::span<const CommandSpec> commands() {
        .flags = 0,
        .keys = {},
        .group = "pubsub",
-       .summary = "A container for commands that inspect subscriptions.",
+       .summary = "Inspects subscriptions.",
        .since = "2.8.0",
        .complexity = "Depends on the subcommand.",
        .subcommands = kSubcommands},

@@ -169,7 +169,7 @@ std::span<const CommandSpec> once_commands() {
        .flags = 0,
        .keys = {},
        .group = "raft",
-       .summary = "A container for commands that manage RAFT.ONCE sessions.",
+       .summary = "Manages RAFT.ONCE sessions.",
        .since = kOnceSinceVersion,
        .complexity = "Depends on the subcommand.",
        .subcommands = kSessionSubcommands},
