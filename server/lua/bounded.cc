@@ -4,9 +4,7 @@
 #include <bit>
 #include <cctype>
 #include <climits>
-#include <cstring>
 
-#include "server/lua/pattern.h"
 #include "server/lua/string_builder.h"
 
 extern "C" int luaopen_bit(lua_State* lua);
@@ -15,171 +13,6 @@ namespace raftkv::lua {
 namespace {
 
 // --- string -------------------------------------------------------------------------------------
-
-// Converts the Lua index `position` to the offset at which a search begins. A negative one counts
-// from the end.
-size_t start_offset(lua_Integer position, size_t size) {
-  if (position < 0)
-    position = std::max<lua_Integer>(position + static_cast<lua_Integer>(size) + 1, 0);
-  return position <= 1 ? 0 : std::min(static_cast<size_t>(position) - 1, size);
-}
-
-int find_plain(lua_State* lua, const char* text, size_t size, size_t start) {
-  size_t wanted_size = 0;
-  const char* wanted = lua_tolstring(lua, 2, &wanted_size);
-  spend(lua, (size - start) / 2);
-  const void* found =
-      wanted_size == 0 ? text + start : memmem(text + start, size - start, wanted, wanted_size);
-  if (found == nullptr) {
-    lua_pushnil(lua);
-    return 1;
-  }
-  const ptrdiff_t at = static_cast<const char*>(found) - text;
-  lua_pushinteger(lua, at + 1);
-  lua_pushinteger(lua, at + static_cast<ptrdiff_t>(wanted_size));
-  return 2;
-}
-
-int find_or_match(lua_State* lua, bool is_find) {
-  size_t size = 0;
-  const char* text = luaL_checklstring(lua, 1, &size);
-  const char* pattern = luaL_checkstring(lua, 2);
-  const size_t start = start_offset(luaL_optinteger(lua, 3, 1), size);
-  if (is_find && (lua_toboolean(lua, 4) != 0 || std::strpbrk(pattern, "^$*+?.([%-") == nullptr)) {
-    return find_plain(lua, text, size, start);
-  }
-  const bool is_anchored = *pattern == '^';
-  Matcher matcher(lua, text, size, is_anchored ? pattern + 1 : pattern);
-  for (const char* at = text + start; at <= matcher.end(); ++at) {
-    if (const char* end = matcher.match(at)) {
-      if (!is_find) return matcher.push_captures(at, end);
-      lua_pushinteger(lua, at - text + 1);
-      lua_pushinteger(lua, end - text);
-      return 2 + matcher.push_captures(nullptr, nullptr);
-    }
-    if (is_anchored) break;
-  }
-  lua_pushnil(lua);
-  return 1;
-}
-
-int find(lua_State* lua) {
-  return find_or_match(lua, true);
-}
-int match(lua_State* lua) {
-  return find_or_match(lua, false);
-}
-
-// The iterator of gmatch(). Its upvalues are the text, the pattern, and the next offset.
-int next_match(lua_State* lua) {
-  size_t size = 0;
-  const char* text = lua_tolstring(lua, lua_upvalueindex(1), &size);
-  Matcher matcher(lua, text, size, lua_tostring(lua, lua_upvalueindex(2)));
-  for (const char* at = text + lua_tointeger(lua, lua_upvalueindex(3)); at <= matcher.end(); ++at) {
-    const char* end = matcher.match(at);
-    if (end == nullptr) continue;
-    lua_pushinteger(lua, end - text + (end == at ? 1 : 0));
-    lua_replace(lua, lua_upvalueindex(3));
-    return matcher.push_captures(at, end);
-  }
-  return 0;
-}
-
-int gmatch(lua_State* lua) {
-  luaL_checkstring(lua, 1);
-  luaL_checkstring(lua, 2);
-  lua_settop(lua, 2);
-  lua_pushinteger(lua, 0);
-  lua_pushcclosure(lua, next_match, 3);
-  return 1;
-}
-
-// Adds the replacement if it is a text. In it %1 means a capture, and %0 the whole match.
-void add_text(lua_State* lua, luaL_Buffer& out, Matcher& matcher, const char* from,
-              const char* to) {
-  size_t size = 0;
-  const char* text = lua_tolstring(lua, 3, &size);
-  spend(lua, size);  // the text may be long and still add nothing
-  for (size_t i = 0; i < size; ++i) {
-    if (text[i] != '%') {
-      luaL_addchar(&out, text[i]);
-      continue;
-    }
-    ++i;
-    const char c = i < size ? text[i] : '\0';
-    if (c < '0' || c > '9') {
-      luaL_addchar(&out, c);
-    } else if (c == '0') {
-      luaL_addlstring(&out, from, static_cast<size_t>(to - from));
-    } else {
-      spend_on_lookup(lua);
-      matcher.push_capture(c - '1', from, to);
-      luaL_addvalue(&out);
-    }
-  }
-}
-
-void add_replacement(lua_State* lua, luaL_Buffer& out, Matcher& matcher, const char* from,
-                     const char* to) {
-  switch (lua_type(lua, 3)) {
-    case LUA_TFUNCTION:
-      lua_pushvalue(lua, 3);
-      lua_call(lua, matcher.push_captures(from, to), 1);
-      break;
-    case LUA_TTABLE:
-      spend_on_lookup(lua);
-      matcher.push_capture(0, from, to);
-      lua_gettable(lua, 3);
-      break;
-    default:
-      return add_text(lua, out, matcher, from, to);
-  }
-  if (lua_toboolean(lua, -1) == 0) {  // the matched text stays
-    lua_pop(lua, 1);
-    lua_pushlstring(lua, from, static_cast<size_t>(to - from));
-  } else if (lua_isstring(lua, -1) == 0) {
-    luaL_error(lua, "invalid replacement value (a %s)", luaL_typename(lua, -1));
-  }
-  luaL_addvalue(&out);
-}
-
-int gsub(lua_State* lua) {
-  size_t size = 0;
-  const char* text = luaL_checklstring(lua, 1, &size);
-  const char* pattern = luaL_checkstring(lua, 2);
-  const int type = lua_type(lua, 3);
-  luaL_argcheck(
-      lua,
-      type == LUA_TNUMBER || type == LUA_TSTRING || type == LUA_TFUNCTION || type == LUA_TTABLE, 3,
-      "string/function/table expected");
-  const lua_Integer most = luaL_optinteger(lua, 4, static_cast<lua_Integer>(size) + 1);
-  const bool is_anchored = *pattern == '^';
-  Matcher matcher(lua, text, size, is_anchored ? pattern + 1 : pattern);
-  luaL_Buffer out;
-  luaL_buffinit(lua, &out);
-  const char* at = text;
-  lua_Integer count = 0;
-  while (count < most) {
-    const char* end = matcher.match(at);
-    if (end != nullptr) {
-      ++count;
-      add_replacement(lua, out, matcher, at, end);
-    }
-    if (end != nullptr && end > at) {
-      at = end;
-    } else if (at < matcher.end()) {
-      luaL_addchar(&out, *at);
-      ++at;
-    } else {
-      break;
-    }
-    if (is_anchored) break;
-  }
-  luaL_addlstring(&out, at, static_cast<size_t>(matcher.end() - at));
-  luaL_pushresult(&out);
-  lua_pushinteger(lua, count);
-  return 2;
-}
 
 // string.rep(). Appends the result so far to itself, so that its length doubles with each copy.
 int rep(lua_State* lua) {
@@ -393,12 +226,7 @@ int unpack(lua_State* lua) {
 }
 
 void bound_string_library(lua_State* lua) {
-  constexpr luaL_Reg kFunctions[] = {{"find", find},
-                                     {"match", match},
-                                     {"gmatch", gmatch},
-                                     {"gfind", gmatch},
-                                     {"gsub", gsub},
-                                     {"rep", rep},
+  constexpr luaL_Reg kFunctions[] = {{"rep", rep},
                                      {"upper", change_case<toupper>},
                                      {"lower", change_case<tolower>},
                                      {"reverse", reverse},

@@ -8,6 +8,7 @@ namespace raftkv::lua {
 
 // Put the replacements into the library at the top of the stack.
 void bound_string_library(lua_State* lua);
+void bound_string_search(lua_State* lua);
 void bound_table_library(lua_State* lua);
 
 // The library of Lua BitOp.

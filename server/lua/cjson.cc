@@ -1,5 +1,6 @@
 // The table `cjson`: the functions of json.h, and those that change their settings.
 
+#include <array>
 #include <climits>
 #include <new>
 
@@ -23,56 +24,69 @@ int call_json_codec(lua_State* lua) {
 
 // --- settings: an argument that is not nil changes one, and the result is its value -------------
 
-void pad_arguments(lua_State* lua, int count) {
-  luaL_argcheck(lua, lua_gettop(lua) <= count, count + 1, "found too many arguments");
-  lua_settop(lua, count);
+struct JsonOption {
+  int JsonSettings::* value;
+  const char* const* words =
+      nullptr;  // of a switch, in the order of their values; null for a number
+  int min = 0;
+  int max = INT_MAX;
+};
+
+// A function of cjson that has one argument and one result for each of its options.
+struct JsonAccessor {
+  const char* name;
+  std::array<JsonOption, 3> options;
+  int count = 1;
+  Dialect since = Dialect::kLegacy;
+};
+
+constexpr const char* kSwitch[] = {"off", "on", nullptr};
+constexpr const char* kSwitchOrNull[] = {"off", "on", "null", nullptr};
+constexpr JsonAccessor kJsonAccessors[] = {
+    {"encode_sparse_array",
+     {{{&JsonSettings::sparse_as_object, kSwitch},
+       {&JsonSettings::sparse_ratio},
+       {&JsonSettings::sparse_safe}}},
+     3},
+    {"encode_max_depth", {{{.value = &JsonSettings::encode_depth_max, .min = 1}}}},
+    {"decode_max_depth", {{{.value = &JsonSettings::decode_depth_max, .min = 1}}}},
+    {"encode_number_precision", {{{.value = &JsonSettings::digits, .min = 1, .max = 14}}}},
+    {"encode_keep_buffer", {{{&JsonSettings::keep_buffer, kSwitch}}}},
+    {"encode_invalid_numbers", {{{&JsonSettings::encode_invalid_numbers, kSwitchOrNull}}}},
+    {"decode_invalid_numbers", {{{&JsonSettings::decode_invalid_numbers, kSwitch}}}},
+    {"decode_array_with_array_mt",
+     {{{&JsonSettings::mark_arrays, kSwitch}}},
+     1,
+     Dialect::kCurrent}};
+
+int parse_option(lua_State* lua, int argument, const JsonOption& option) {
+  const int value = option.words == nullptr ? luaL_checkint(lua, argument)
+                    : lua_isboolean(lua, argument)
+                        ? lua_toboolean(lua, argument)
+                        : luaL_checkoption(lua, argument, nullptr, option.words);
+  if (value >= option.min && value <= option.max) return value;
+  // Redis always blames the first argument.
+  return luaL_argerror(
+      lua, 1, lua_pushfstring(lua, "expected integer between %d and %d", option.min, option.max));
 }
 
-void set_number(lua_State* lua, int argument, int& setting, int min, int max) {
-  if (!lua_isnil(lua, argument)) {
-    const int wanted = luaL_checkint(lua, argument);
-    if (wanted < min || wanted > max) {  // Redis blames the first argument in each case
-      luaL_argerror(lua, 1, lua_pushfstring(lua, "expected integer between %d and %d", min, max));
-    }
-    setting = wanted;
+void push_option(lua_State* lua, const JsonOption& option, int value) {
+  if (option.words == nullptr) return lua_pushinteger(lua, value);
+  value > 1 ? lua_pushstring(lua, option.words[value]) : lua_pushboolean(lua, value);
+}
+
+// Upvalue 2 is an index into kJsonAccessors.
+int access_options(lua_State* lua) {
+  const JsonAccessor& accessor = kJsonAccessors[lua_tointeger(lua, lua_upvalueindex(2))];
+  const int given = lua_gettop(lua);
+  if (given > accessor.count) luaL_argerror(lua, accessor.count + 1, "found too many arguments");
+  for (int argument = 1; argument <= accessor.count; ++argument) {
+    const JsonOption& option = accessor.options[static_cast<size_t>(argument) - 1];
+    int& value = settings_of(lua).*option.value;
+    if (argument <= given && !lua_isnil(lua, argument)) value = parse_option(lua, argument, option);
+    push_option(lua, option, value);
   }
-  lua_pushinteger(lua, setting);
-}
-
-constexpr const char* kOffOn[] = {"off", "on", nullptr};
-constexpr const char* kOffOnNull[] = {"off", "on", "null", nullptr};
-
-// The first argument is one of `words`, or a boolean for the first two.
-void set_choice(lua_State* lua, int& setting, const char* const* words) {
-  if (lua_isboolean(lua, 1)) {
-    setting = lua_toboolean(lua, 1);
-  } else if (!lua_isnil(lua, 1)) {
-    setting = luaL_checkoption(lua, 1, nullptr, words);
-  }
-  setting <= 1 ? lua_pushboolean(lua, setting) : lua_pushstring(lua, words[setting]);
-}
-
-template <int JsonSettings::* kSetting, int kMax>
-int number_setting(lua_State* lua) {
-  pad_arguments(lua, 1);
-  set_number(lua, 1, settings_of(lua).*kSetting, 1, kMax);
-  return 1;
-}
-
-template <int JsonSettings::* kSetting, const char* const* kWords>
-int choice_setting(lua_State* lua) {
-  pad_arguments(lua, 1);
-  set_choice(lua, settings_of(lua).*kSetting, kWords);
-  return 1;
-}
-
-int sparse_array_settings(lua_State* lua) {
-  pad_arguments(lua, 3);
-  JsonSettings& settings = settings_of(lua);
-  set_choice(lua, settings.sparse_as_object, kOffOn);
-  set_number(lua, 2, settings.sparse_ratio, 0, INT_MAX);
-  set_number(lua, 3, settings.sparse_safe, 0, INT_MAX);
-  return 3;
+  return accessor.count;
 }
 
 // --- instances ----------------------------------------------------------------------------------
@@ -81,23 +95,21 @@ int new_instance(lua_State* lua);
 
 // Pushes an instance whose settings are at the top of the stack.
 int push_instance(lua_State* lua) {
-  using S = JsonSettings;
-  constexpr luaL_Reg kFunctions[] = {
-      {"encode", call_json_codec<encode_json>},
-      {"decode", call_json_codec<decode_json>},
-      {"encode_sparse_array", sparse_array_settings},
-      {"encode_max_depth", number_setting<&S::encode_depth_max, INT_MAX>},
-      {"decode_max_depth", number_setting<&S::decode_depth_max, INT_MAX>},
-      {"encode_number_precision", number_setting<&S::digits, S().digits>},
-      {"encode_keep_buffer", choice_setting<&S::keep_buffer, kOffOn>},
-      {"encode_invalid_numbers", choice_setting<&S::encode_invalid_numbers, kOffOnNull>},
-      {"decode_invalid_numbers", choice_setting<&S::decode_invalid_numbers, kOffOn>},
-      {"new", new_instance}};
+  constexpr luaL_Reg kFunctions[] = {{"encode", call_json_codec<encode_json>},
+                                     {"decode", call_json_codec<decode_json>},
+                                     {"new", new_instance}};
   lua_createtable(lua, 0, 16);
   for (const luaL_Reg& function : kFunctions) {
     lua_pushvalue(lua, -2);
     lua_pushcclosure(lua, function.func, 1);
     lua_setfield(lua, -2, function.name);
+  }
+  for (const JsonAccessor& accessor : kJsonAccessors) {
+    if (accessor.since > context_of(lua).dialect()) continue;
+    lua_pushvalue(lua, -2);
+    lua_pushinteger(lua, &accessor - kJsonAccessors);
+    lua_pushcclosure(lua, access_options, 2);
+    lua_setfield(lua, -2, accessor.name);
   }
   lua_pushlightuserdata(lua, nullptr);
   lua_setfield(lua, -2, "null");

@@ -4,6 +4,7 @@
 // have or that is nested too deeply.
 
 #include <algorithm>
+#include <climits>
 #include <cmath>
 #include <cstring>
 
@@ -164,10 +165,19 @@ constexpr char kBadDataFormatError[] = "Bad data format in input.";
 // Reads values. It must not need a destructor, because any of its functions may raise an error.
 class Unpacker {
  public:
-  Unpacker(lua_State* lua, const char* data, size_t size) : lua_(lua), next_(data), left_(size) {}
+  Unpacker(lua_State* lua, std::string_view data)
+      : lua_(lua), next_(data.data()), left_(data.size()) {}
 
   size_t left() const { return left_; }
 
+  // Pushes values until the data ends or there are `count_max`, and returns their number.
+  int push_up_to(int count_max) {
+    int count = 0;
+    for (; count < count_max && left_ > 0; ++count) push();
+    return count;
+  }
+
+ private:
   // Pushes the next value.
   void push(size_t level = 0) {
     constexpr uint64_t kNsPerValue = 20;
@@ -218,7 +228,6 @@ class Unpacker {
     }
   }
 
- private:
   const char* consume_bytes(uint64_t size) {
     if (size > left_) luaL_error(lua_, kTruncated);
     const char* bytes = next_;
@@ -273,40 +282,46 @@ class Unpacker {
   size_t left_;
 };
 
-// Unpacks up to `limit` values from `offset` on; 0: all values. With a limit the first result is
-// the offset after these values, or -1 at the end of the data.
-int unpack_values(lua_State* lua, int limit, int offset) {
-  size_t size = 0;
-  const char* data = luaL_checklstring(lua, 1, &size);
-  if (offset < 0 || limit < 0) {
-    return luaL_error(lua, "Invalid request to unpack with offset of %d and limit of %d.", offset,
-                      static_cast<int>(size));
-  }
-  if (static_cast<size_t>(offset) > size) {
-    return luaL_error(lua, "Start offset %d greater than input length %d.", offset,
-                      static_cast<int>(size));
-  }
-  const bool all = limit == 0;
-  lua_settop(lua, 1);
-  Unpacker unpacker(lua, data + offset, size - static_cast<size_t>(offset));
-  int count = 0;
-  for (; unpacker.left() > 0 && (all || count < limit); ++count) unpacker.push();
-  if (all) return count;
-  const size_t left = unpacker.left();
-  lua_pushinteger(lua, left == 0 ? -1 : static_cast<lua_Integer>(size - left));
-  lua_insert(lua, 2);
-  return count + 1;
+int cmsgpack_unpack(lua_State* lua) {
+  return Unpacker(lua, check_string(lua, 1)).push_up_to(INT_MAX);
 }
 
-int cmsgpack_unpack(lua_State* lua) {
-  return unpack_values(lua, 0, 0);
+// The data from `offset` on, for a request of `count` values.
+std::string_view requested_data(lua_State* lua, int offset, int count) {
+  const std::string_view data = check_string(lua, 1);
+  const auto size = static_cast<int>(data.size());
+  const bool negative = std::min(offset, count) < 0;
+  if (negative || offset > size) {
+    // Both of Redis's texts end with the size of the data, although one calls it the limit.
+    luaL_error(lua,
+               negative ? "Invalid request to unpack with offset of %d and limit of %d."
+                        : "Start offset %d greater than input length %d.",
+               offset, size);
+  }
+  return data.substr(static_cast<size_t>(offset));
 }
+
+// The results are the offset at which to continue, or -1 at the end, and up to `count` values.
+int unpack_page(lua_State* lua, int offset, int count) {
+  Unpacker unpacker(lua, requested_data(lua, offset, count));
+  const int results = 1 + unpacker.push_up_to(count);
+  const auto resume_at = static_cast<lua_Integer>(lua_objlen(lua, 1) - unpacker.left());
+  lua_pushinteger(lua, unpacker.left() > 0 ? resume_at : -1);
+  lua_insert(lua, -results);
+  return results;
+}
+
 int unpack_one(lua_State* lua) {
-  return unpack_values(lua, 1, luaL_optint(lua, 2, 0));
+  return unpack_page(lua, luaL_optint(lua, 2, 0), 1);
 }
+
+// At the start of the data, a limit of 0 makes this the same as unpack().
 int unpack_limit(lua_State* lua) {
-  const int limit = luaL_checkint(lua, 2);
-  return unpack_values(lua, limit, luaL_optint(lua, 3, 0));
+  const int count = luaL_checkint(lua, 2);
+  const int offset = luaL_optint(lua, 3, 0);
+  const bool unlimited = count == 0 && (offset == 0 || context_of(lua).is_legacy());
+  return unlimited ? Unpacker(lua, requested_data(lua, offset, count)).push_up_to(INT_MAX)
+                   : unpack_page(lua, offset, count);
 }
 
 }  // namespace

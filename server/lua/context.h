@@ -19,6 +19,7 @@
 #include "server/lua/interpreter.h"
 #include "server/lua/json.h"
 #include "server/lua/library.h"
+#include "server/lua/pattern.h"
 
 namespace raftkv::lua {
 
@@ -34,7 +35,7 @@ struct Registrations {
 
 class Context {
  public:
-  explicit Context(const Limits& limits) : limits_(limits) {}
+  Context(const Limits& limits, Dialect dialect) : limits_(limits), dialect_(dialect) {}
   ~Context();
   Context(const Context&) = delete;
   Context& operator=(const Context&) = delete;
@@ -46,6 +47,8 @@ class Context {
   // Between runs there are no limits, and no code of a script runs: no value has a finalizer.
   void end();
   const Limits& limits() const { return limits_; }
+  Dialect dialect() const { return dialect_; }
+  bool is_legacy() const { return dialect_ == Dialect::kLegacy; }
 
   // --- time
   // Charges about `ns` of work to the run, and checks the clock from time to time. False if the run
@@ -100,11 +103,14 @@ class Context {
   std::vector<std::string_view> args;
   resp::ReplyBuffer reply;
 
+  PatternCache patterns;
+
  private:
   static constexpr uint64_t kUncheckedNsMax = 20'000;  // estimated work between two clock checks
   static constexpr size_t kNoCeiling = SIZE_MAX;
 
   const Limits limits_;
+  const Dialect dialect_;
   ScriptHost* host_ = nullptr;
   lua_State* lua_ = nullptr;
   size_t largest_block_bytes_ = 0;  // the largest block of memory that the run has allocated
@@ -155,6 +161,12 @@ inline std::string_view string_at(lua_State* lua, int index) {
   const char* text = lua_tolstring(lua, index, &size);
   return {text, size};
 }
+// As string_at(), but raises an error if the argument is neither a string nor a number.
+inline std::string_view check_string(lua_State* lua, int argument) {
+  size_t size = 0;
+  const char* text = luaL_checklstring(lua, argument, &size);
+  return {text, size};
+}
 // Truncates a Lua number to an integer. NaN and values out of range become INT64_MIN, as in Redis
 // on x86.
 inline int64_t to_integer(lua_Number value) {
@@ -195,6 +207,8 @@ void push_globals(lua_State* lua);
 // Replaces the table at the top of the stack by a read-only view of it. Tables within that table
 // can still be changed.
 void make_table_readonly(lua_State* lua);
+// Replaces the table at the top by a metatable, which makes an empty value a read-only view of it.
+void make_view_metatable(lua_State* lua);
 // Makes it an error to read a field that the table at the top does not have.
 void raise_on_missing_field(lua_State* lua);
 // Raises Redis's error for an attempt to change a protected table.

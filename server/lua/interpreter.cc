@@ -139,8 +139,8 @@ std::string sha1_hex(std::string_view bytes) {
 // A Lua state with the scripts and libraries that it has compiled.
 class Interpreter::LuaVm {
  public:
-  explicit LuaVm(const Limits& limits)
-      : context_(limits), lua_(lua_newstate(Context::allocate, &context_)) {
+  LuaVm(const Limits& limits, Dialect dialect)
+      : context_(limits, dialect), lua_(lua_newstate(Context::allocate, &context_)) {
     lua_checkstack(lua_, 2 * LUA_MINSTACK);  // run_protected() copies the stack
     // These values stay on the stack, at the indexes kDescribeError, kGlobals etc.
     lua_pushcfunction(lua_, describe_error);
@@ -250,6 +250,7 @@ class Interpreter::LuaVm {
     return bytes() <= most;
   }
 
+  Dialect dialect() const { return context_.dialect(); }
   size_t bytes() const { return context_.bytes(); }
   uint64_t now_ns() const { return context_.now_ns(); }
   // True if the last run, or the compiler, has timed out.
@@ -485,11 +486,12 @@ std::string Interpreter::compile(std::string_view sha, std::string_view source, 
 
 std::string Interpreter::compile(std::string_view sha, std::string_view source, ScriptHost& host,
                                  bool library) {
+  if (machine_ != nullptr && machine_->dialect() != host.dialect()) drop_machine();
   if (machine_ != nullptr && machine_->knows(sha)) return {};
   // Reclaim memory here too, not only after runs: SCRIPT LOAD compiles scripts without running
   // them.
   if (machine_ != nullptr && !machine_->reclaim_memory()) drop_machine();
-  if (machine_ == nullptr) machine_ = std::make_unique<LuaVm>(limits_);
+  if (machine_ == nullptr) machine_ = std::make_unique<LuaVm>(limits_, host.dialect());
   return machine_->compile(sha, source, host, library);
 }
 

@@ -20,6 +20,16 @@
 
 namespace raftkv::lua {
 
+// During a rolling upgrade, a script must behave the same on each node that may become the leader.
+// So additions and corrections to Lua's libraries wait for the cluster version.
+enum class Dialect : uint8_t {
+  kLegacy,  // as in releases 1.0 and 1.1
+  kCurrent,
+};
+constexpr Dialect dialect_of(uint32_t cluster_version) {
+  return cluster_version < 3 ? Dialect::kLegacy : Dialect::kCurrent;
+}
+
 // The callbacks through which a script uses the server.
 class ScriptHost {
  public:
@@ -32,6 +42,7 @@ class ScriptHost {
   virtual void log(int level, std::string_view text) = 0;
   // Called whenever a run has lasted for another Limits::run_us. False stops the run.
   virtual bool should_continue() { return false; }
+  virtual Dialect dialect() const { return Dialect::kCurrent; }
 
  protected:
   ~ScriptHost() = default;

@@ -13,6 +13,9 @@ namespace raftkv::lua {
 inline constexpr std::string_view kJsonEscaped = "\"\\/\b\t\n\f\r";
 inline constexpr std::string_view kJsonEscapeLetters = "\"\\/btnfr";
 
+// A table is encoded as an array, even if it is empty, if this field of its metatable is true.
+inline constexpr char kJsonArrayMark[] = "__is_cjson_array";
+
 // What the functions cjson.encode_max_depth() etc. set. They are numbers, as these functions see
 // them: a switch is 0 or 1.
 struct JsonSettings {
@@ -29,6 +32,7 @@ struct JsonSettings {
   int keep_buffer = 1;  // has no effect
   int decode_depth_max = 1000;
   int decode_invalid_numbers = kAllowed;  // also hexadecimal numbers, and a leading + or 0
+  int mark_arrays = 0;                    // decoded arrays get a metatable with kJsonArrayMark
 };
 
 // These convert the first argument and push the result, or raise an error.

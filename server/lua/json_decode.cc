@@ -1,6 +1,6 @@
-#include <strings.h>
-
+#include <cctype>
 #include <charconv>
+#include <cmath>
 #include <cstdint>
 #include <cstdlib>
 #include <cstring>
@@ -19,6 +19,7 @@ class JsonReader {
       : lua_(lua), text_(text), next_(text), settings_(settings) {}
 
   void push_document() {
+    if (settings_.mark_arrays != 0) push_array_metatable();
     push_value(read_token("value"), 0);
     expect(kEnd, "the end");
   }
@@ -33,6 +34,18 @@ class JsonReader {
   // clang-format on
 
   // --- values
+
+  // The arrays of a document share a read-only metatable. It is not kept for the next document,
+  // because table.insert() could still leave values in it for another script.
+  void push_array_metatable() {
+    lua_newtable(lua_);
+    array_metatable_ = lua_gettop(lua_);
+    lua_createtable(lua_, 0, 1);
+    lua_pushboolean(lua_, 1);
+    lua_setfield(lua_, -2, kJsonArrayMark);
+    make_view_metatable(lua_);
+    lua_setmetatable(lua_, array_metatable_);
+  }
 
   // Completes the value that begins with `token`.
   void push_value(Token token, int depth) {
@@ -61,6 +74,10 @@ class JsonReader {
   }
 
   void fill_array(int depth) {
+    if (array_metatable_ != 0) {
+      lua_pushvalue(lua_, array_metatable_);
+      lua_setmetatable(lua_, -2);
+    }
     Token token = read_token("value");
     if (token == kArrayEnd) return;
     for (int position = 1;; token = read_token("value")) {
@@ -123,21 +140,22 @@ class JsonReader {
   }
 
   static bool is_digit(char c) { return c >= '0' && c <= '9'; }
-  // True if strtod() would accept more here than JSON allows.
-  static bool is_invalid_number(const char* at) {
-    if (*at == '+') return true;
-    if (*at == '-') ++at;
-    if (*at == '0') return at[1] == 'x' || at[1] == 'X' || is_digit(at[1]);
-    return strncasecmp(at, "inf", 3) == 0 || strncasecmp(at, "nan", 3) == 0;
-  }
 
+  // strtod() accepts more than JSON does. The excess is recognized by the result and the first
+  // characters, and is allowed only with `decode_invalid_numbers`.
   void push_number() {
-    const bool invalid = is_invalid_number(next_);
-    const bool allowed = !invalid || settings_.decode_invalid_numbers != 0;
-    if (*next_ != '-' && !is_digit(*next_) && !(invalid && allowed)) fail("invalid token", next_);
     char* end = nullptr;
-    lua_pushnumber(lua_, std::strtod(next_, &end));
-    if (!allowed || end == next_) fail("invalid number", next_);
+    const double value = std::strtod(next_, &end);
+    const char* head = *next_ == '-' ? next_ + 1 : next_;
+    const bool is_word = !std::isfinite(value) && std::isalpha(static_cast<uint8_t>(head[0])) != 0;
+    const bool has_radix_prefix =
+        head[0] == '0' && (is_digit(head[1]) || head[1] == 'x' || head[1] == 'X');
+    const bool lenient = settings_.decode_invalid_numbers != 0;
+    const bool is_token =
+        *next_ == '-' || is_digit(*next_) || (lenient && (is_word || *next_ == '+'));
+    if (!is_token) fail("invalid token", next_);
+    if (end == next_ || (!lenient && (is_word || has_radix_prefix))) fail("invalid number", next_);
+    lua_pushnumber(lua_, value);
     next_ = end;
   }
 
@@ -200,6 +218,7 @@ class JsonReader {
   const char* next_;
   const char* token_ = nullptr;  // where the last token begins
   const char* expected_ = "";    // what was expected there
+  int array_metatable_ = 0;      // its stack index, or 0
   const JsonSettings settings_;
 };
 

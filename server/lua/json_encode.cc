@@ -97,8 +97,30 @@ class JsonWriter {
     if (depth > settings_.encode_depth_max || lua_checkstack(lua_, 3) == 0) {
       luaL_error(lua_, "Cannot serialise, excessive nesting (%d)", depth);
     }
+    if (is_marked_as_array()) return add_array(static_cast<int>(lua_objlen(lua_, -1)), depth);
     const int length = array_length();
     length > 0 ? add_array(length, depth) : add_object(depth);
+  }
+
+  // The metatable may inherit the mark through __index tables. An __index function is not called,
+  // because no Lua code may run while `out_` is in use.
+  bool is_marked_as_array() {
+    constexpr int kInheritanceMax = 100;
+    if (lua_getmetatable(lua_, -1) == 0) return false;
+    const int holder = lua_gettop(lua_);
+    bool marked = false;
+    for (int level = 0; level < kInheritanceMax && lua_istable(lua_, holder); ++level) {
+      spend_on_lookup(lua_);
+      lua_pushstring(lua_, kJsonArrayMark);
+      lua_rawget(lua_, holder);
+      marked = lua_toboolean(lua_, -1) != 0;
+      if (!lua_isnil(lua_, -1)) break;
+      lua_pop(lua_, 1);
+      if (luaL_getmetafield(lua_, holder, "__index") == 0) break;
+      lua_replace(lua_, holder);
+    }
+    lua_settop(lua_, holder - 1);
+    return marked && !context_of(lua_).is_legacy();
   }
 
   // The largest key of the table at the top. Not positive if the table becomes an object.
@@ -125,8 +147,9 @@ class JsonWriter {
   }
 
   void add_array(int length, int depth) {
+    out_.add('[');
     for (int done = 0; done < length; ++done) {
-      out_.add(done == 0 ? '[' : ',');
+      if (done > 0) out_.add(',');
       spend_on_lookup(lua_);
       lua_rawgeti(lua_, -1, done + 1);
       add_value(depth);

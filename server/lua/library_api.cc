@@ -11,104 +11,104 @@
 namespace raftkv::lua {
 namespace {
 
-// Where the arguments of redis.register_function() are on the stack, once read_named_arguments() or
-// read_positional_arguments() has sorted them.
-constexpr int kName = 1;
-constexpr int kDescription = 2;
-constexpr int kCallback = 3;
-constexpr int kNamedArgsIndex = 4;  // the table that had the arguments by name
+// The stack indexes at which bind_arguments() leaves the arguments of redis.register_function().
+// The arguments as they were passed are below them.
+enum ParameterSlot : int { kName = 3, kCallback, kDescription, kFlags };
 
-// The next functions return an error for the client, or null.
+struct Parameter {
+  const char* name;
+  ParameterSlot slot;
+  int type;
+  const char* wrong_by_name;
+  // Only the required parameters can be passed by position.
+  const char* wrong_by_position = nullptr;
+  const char* missing = nullptr;
+};
 
-// Reads the flags in the table at the top.
-const char* read_flags(lua_State* lua, uint32_t& flags) {
-  constexpr uint64_t kNsPerFlag = 100;
-  for (int i = 1;; ++i) {
-    if (!context_of(lua).spend_ns(kNsPerFlag)) return "ERR time limit exceeded";
-    lua_rawgeti(lua, -1, i);
-    const bool end = lua_isnil(lua, -1);
-    const char* text = lua_tostring(lua, -1);
-    const auto found = std::ranges::find_if(kFunctionFlags, [text](std::string_view flag) {
-      return text != nullptr && strcasecmp(flag.data(), text) == 0;
-    });
-    lua_pop(lua, 1);
-    if (end) return nullptr;
-    if (found == kFunctionFlags.end()) return "ERR unknown flag given";
-    flags |= 1u << (found - kFunctionFlags.begin());
-  }
+constexpr Parameter kParameters[] = {
+    {"function_name", kName, LUA_TSTRING,
+     "ERR function_name argument given to redis.register_function must be a string",
+     "ERR first argument to redis.register_function must be a string",
+     "ERR redis.register_function must get a function name argument"},
+    {"callback", kCallback, LUA_TFUNCTION,
+     "ERR callback argument given to redis.register_function must be a function",
+     "ERR second argument to redis.register_function must be a function",
+     "ERR redis.register_function must get a callback argument"},
+    {"description", kDescription, LUA_TSTRING,
+     "ERR description argument given to redis.register_function must be a string"},
+    {"flags", kFlags, LUA_TTABLE,
+     "ERR flags argument to redis.register_function must be a table representing function flags"}};
+
+// Returns the index of the entry that the value at `index` names, ignoring case, or raises `error`.
+size_t find_by_name(lua_State* lua, int index, const auto& entries, auto name_of,
+                    const char* error) {
+  const char* name = lua_type(lua, index) == LUA_TSTRING ? lua_tostring(lua, index) : "";
+  const auto found = std::ranges::find_if(
+      entries, [&](const char* known) { return strcasecmp(known, name) == 0; }, name_of);
+  if (found == std::end(entries)) raise(lua, error);
+  return static_cast<size_t>(found - std::begin(entries));
 }
 
-// Moves the value at the top to the stack index of the argument `name`.
-const char* read_named_argument(lua_State* lua, const char* name, uint32_t& flags) {
-  if (strcasecmp(name, "function_name") == 0) {
-    if (!lua_isstring(lua, -1)) {
-      return "ERR function_name argument given to redis.register_function must be a string";
-    }
-    lua_replace(lua, kName);
-  } else if (strcasecmp(name, "description") == 0) {
-    if (!lua_isstring(lua, -1)) {
-      return "ERR description argument given to redis.register_function must be a string";
-    }
-    lua_replace(lua, kDescription);
-  } else if (strcasecmp(name, "callback") == 0) {
-    if (!lua_isfunction(lua, -1)) {
-      return "ERR callback argument given to redis.register_function must be a function";
-    }
-    lua_replace(lua, kCallback);
-  } else if (strcasecmp(name, "flags") == 0) {
-    if (!lua_istable(lua, -1)) {
-      return "ERR flags argument to redis.register_function must be a table representing function "
-             "flags";
-    }
-    if (const char* wrong = read_flags(lua, flags)) return wrong;
-    lua_pop(lua, 1);
-  } else {
-    return "ERR unknown argument given to redis.register_function";
+uint32_t flag_bits(lua_State* lua) {
+  const auto name_of = [](std::string_view flag) { return flag.data(); };
+  uint32_t bits = 0;
+  for (int i = 1; lua_rawgeti(lua, kFlags, i), !lua_isnil(lua, -1); ++i, lua_pop(lua, 1)) {
+    spend_on_lookup(lua);
+    bits |= 1U << find_by_name(lua, -1, kFunctionFlags, name_of, "ERR unknown flag given");
   }
-  return nullptr;
+  lua_pop(lua, 1);
+  return bits;
 }
 
-const char* read_named_arguments(lua_State* lua, uint32_t& flags) {
-  if (!lua_istable(lua, 1)) {
-    return "ERR calling redis.register_function with a single argument is only applicable to Lua "
-           "table (representing named arguments).";
-  }
-  for (int i = 1; i < kNamedArgsIndex; ++i) {
+// These push the next argument and return its parameter, or return null after the last one.
+const Parameter* next_by_position(lua_State* lua, int done) {
+  if (kParameters[done].wrong_by_position == nullptr) return nullptr;
+  lua_pushvalue(lua, done + 1);
+  return &kParameters[done];
+}
+
+const Parameter* next_by_name(lua_State* lua, int done) {
+  if (done == 0) {
+    lua_pushvalue(lua, 1);
     lua_pushnil(lua);
-    lua_insert(lua, 1);
   }
-  lua_pushnil(lua);
-  while (lua_next(lua, kNamedArgsIndex) != 0) {
-    if (!lua_isstring(lua, -2)) {
-      return "ERR named argument key given to redis.register_function is not a string";
-    }
-    // lua_tostring() would turn a number into a string, and lua_next() needs the unchanged key.
-    const char* name = lua_type(lua, -2) == LUA_TSTRING ? lua_tostring(lua, -2) : "";
-    if (const char* wrong = read_named_argument(lua, name, flags)) return wrong;
+  if (!next_pair(lua)) return nullptr;
+  if (lua_isstring(lua, -2) == 0) {
+    raise(lua, "ERR named argument key given to redis.register_function is not a string");
   }
-  if (lua_isnil(lua, kName)) {
-    return "ERR redis.register_function must get a function name argument";
-  }
-  if (lua_isnil(lua, kCallback)) {
-    return "ERR redis.register_function must get a callback argument";
-  }
-  return nullptr;
+  return &kParameters[find_by_name(lua, -2, kParameters, &Parameter::name,
+                                   "ERR unknown argument given to redis.register_function")];
 }
 
-const char* read_positional_arguments(lua_State* lua) {
-  if (!lua_isstring(lua, 1)) {
-    return "ERR first argument to redis.register_function must be a string";
+// Moves each argument to the slot of its parameter, and returns the flags.
+uint32_t bind_arguments(lua_State* lua) {
+  const bool by_name = lua_gettop(lua) == 1;
+  if (by_name && !lua_istable(lua, 1)) {
+    raise(lua,
+          "ERR calling redis.register_function with a single argument is only applicable to Lua "
+          "table (representing named arguments).");
   }
-  if (!lua_isfunction(lua, 2)) {
-    return "ERR second argument to redis.register_function must be a function";
+  lua_settop(lua, kFlags);
+  const auto next_argument = by_name ? next_by_name : next_by_position;
+  uint32_t flags = 0;
+  for (int done = 0; const Parameter* parameter = next_argument(lua, done); ++done) {
+    lua_tostring(lua, -1);  // converts a number
+    if (lua_type(lua, -1) != parameter->type) {
+      raise(lua, by_name ? parameter->wrong_by_name : parameter->wrong_by_position);
+    }
+    lua_replace(lua, parameter->slot);
+    if (parameter->slot == kFlags) flags |= flag_bits(lua);
   }
-  lua_pushnil(lua);
-  lua_insert(lua, kDescription);
-  return nullptr;
+  for (const Parameter& parameter : kParameters) {
+    if (parameter.missing != nullptr && lua_isnil(lua, parameter.slot))
+      raise(lua, parameter.missing);
+  }
+  return flags;
 }
 
 // Adds a function while its library is loaded. A name that differs from another one only in case is
 // refused, because calls ignore case. (Redis accepts such names, and crashes when it removes them.)
+// Returns an error for the client, or null.
 const char* add_function(lua_State* lua, Registrations& all, uint32_t flags) {
   const std::string_view name = string_at(lua, kName);
   const std::string_view description = string_at(lua, kDescription);
@@ -139,10 +139,8 @@ int register_function(lua_State* lua) {
   if (count < 1 || count > 2) {
     return raise(lua, "ERR wrong number of arguments to redis.register_function");
   }
-  uint32_t flags = 0;
-  const char* wrong =
-      count == 1 ? read_named_arguments(lua, flags) : read_positional_arguments(lua);
-  if (wrong == nullptr && all->functions != nullptr) wrong = add_function(lua, *all, flags);
+  const uint32_t flags = bind_arguments(lua);
+  const char* wrong = all->functions != nullptr ? add_function(lua, *all, flags) : nullptr;
   if (wrong != nullptr) return raise(lua, wrong);
   if (is_called_function(lua, *all)) {
     lua_pushvalue(lua, kCallback);
@@ -158,8 +156,9 @@ void push_library_globals(lua_State* lua) {
   lua_createtable(lua, 0, 1);
   lua_createtable(lua, 0, 8);
   open_redis(lua);
-  for (const char* name : {"log", "LOG_DEBUG", "LOG_VERBOSE", "LOG_NOTICE", "LOG_WARNING",
-                           "REDIS_VERSION", "REDIS_VERSION_NUM"}) {
+  for (const char* name :
+       {"log", "LOG_DEBUG", "LOG_VERBOSE", "LOG_NOTICE", "LOG_WARNING", "REDIS_VERSION",
+        "REDIS_VERSION_NUM", "SERVER_NAME", "VALKEY_VERSION", "VALKEY_VERSION_NUM"}) {
     lua_getfield(lua, -1, name);
     lua_setfield(lua, -3, name);
   }

@@ -1,280 +1,221 @@
 #include "server/lua/pattern.h"
 
-#include <cctype>
+#include <algorithm>
+#include <bit>
 #include <cstring>
 #include <utility>
 
-namespace raftkv::lua {
+#include "server/lua/context.h"
 
+namespace raftkv::lua {
 namespace {
 
-int byte_of(char c) {
-  return static_cast<unsigned char>(c);
+// Entry n contains the bytes below n.
+const std::array<ByteSet, 257> kBytesBelow = [] {
+  std::array<ByteSet, 257> sets;
+  for (size_t n = 1; n < sets.size(); ++n) (sets[n] = sets[n - 1]).set(n - 1);
+  return sets;
+}();
+
+ByteSet byte_range(uint8_t first, uint8_t last) {
+  return kBytesBelow[last + 1U] & ~kBytesBelow[first];
 }
 
-// True if the byte belongs to the class %`letter`. A capital letter means all other bytes.
-bool in_class(int byte, int letter) {
-  bool is_in = false;
-  switch (std::tolower(letter)) {
-    case 'a':
-      is_in = std::isalpha(byte) != 0;
-      break;
-    case 'c':
-      is_in = std::iscntrl(byte) != 0;
-      break;
-    case 'd':
-      is_in = std::isdigit(byte) != 0;
-      break;
-    case 'l':
-      is_in = std::islower(byte) != 0;
-      break;
-    case 'p':
-      is_in = std::ispunct(byte) != 0;
-      break;
-    case 's':
-      is_in = std::isspace(byte) != 0;
-      break;
-    case 'u':
-      is_in = std::isupper(byte) != 0;
-      break;
-    case 'w':
-      is_in = std::isalnum(byte) != 0;
-      break;
-    case 'x':
-      is_in = std::isxdigit(byte) != 0;
-      break;
-    case 'z':
-      is_in = byte == 0;
-      break;
-    default:
-      return letter == byte;
+// Entry x contains the bytes that %x matches in the C locale.
+const std::array<ByteSet, 256> kEscapedSets = [] {
+  const ByteSet digits = byte_range('0', '9');
+  const ByteSet letters = byte_range('a', 'z') | byte_range('A', 'Z');
+  const std::pair<size_t, ByteSet> classes[] = {
+      {'a', letters},
+      {'c', byte_range(0, 0x1F).set(0x7F)},
+      {'d', digits},
+      {'l', byte_range('a', 'z')},
+      {'p', byte_range('!', '~') & ~(letters | digits)},
+      {'s', byte_range('\t', '\r').set(' ')},
+      {'u', byte_range('A', 'Z')},
+      {'w', letters | digits},
+      {'x', digits | byte_range('a', 'f') | byte_range('A', 'F')},
+      {'z', byte_range(0, 0)}};
+  std::array<ByteSet, 256> sets;
+  for (size_t byte = 0; byte < sets.size(); ++byte) sets[byte].set(byte);
+  for (const auto& [letter, members] : classes) {
+    sets[letter] = members;
+    sets[letter - 'a' + 'A'] = ~members;
   }
-  return std::isupper(letter) != 0 ? !is_in : is_in;
-}
+  return sets;
+}();
 
-// True if the byte belongs to a set, which goes from the '[' at `set` to the ']' at `last`.
-bool in_set(int byte, const char* set, const char* last) {
-  const bool wanted = set[1] != '^';
-  if (!wanted) ++set;
-  for (++set; set < last; ++set) {
-    if (*set == '%') {
-      ++set;
-      if (in_class(byte, byte_of(*set))) return wanted;
-    } else if (set[1] == '-' && set + 2 < last) {
-      if (byte_of(set[0]) <= byte && byte <= byte_of(set[2])) return wanted;
-      set += 2;
-    } else if (byte_of(*set) == byte) {
-      return wanted;
+// The kind of item that a character class forms with the character after it.
+constexpr std::array<PatternItem::Kind, 256> kKindBySuffix = [] {
+  std::array<PatternItem::Kind, 256> kinds{};
+  kinds.fill(PatternItem::kOne);
+  kinds['+'] = PatternItem::kOneOrMore;
+  kinds['?'] = PatternItem::kOptional;
+  kinds['*'] = PatternItem::kLongest;
+  kinds['-'] = PatternItem::kShortest;
+  return kinds;
+}();
+
+// Compiles one item. As in Lua 5.1, a pattern ends at its first zero byte.
+class ItemCompiler {
+ public:
+  ItemCompiler(lua_State* lua, const char* source, PatternPosition position)
+      : lua_(lua), source_(source), item_{.begin = position, .end = position, .bytes = {}} {}
+
+  const PatternItem& compile() {
+    item_.kind = read_item();
+    ++item_.end.item;
+    return item_;
+  }
+
+ private:
+  using enum PatternItem::Kind;
+  using Kind = PatternItem::Kind;
+
+  uint8_t peek(uint32_t ahead = 0) const {
+    return static_cast<uint8_t>(source_[item_.end.offset + ahead]);
+  }
+  uint8_t take() { return static_cast<uint8_t>(source_[item_.end.offset++]); }
+  bool take_if(char wanted) { return peek() == static_cast<uint8_t>(wanted) && take() != 0; }
+  void require(bool condition, const char* error) const {
+    if (!condition) luaL_error(lua_, "%s", error);
+  }
+
+  Kind read_item() {
+    if (take_if('%')) return read_escape();
+    if (take_if('[')) return with_suffix(read_set());
+    if (take_if('.')) return with_suffix(kBytesBelow.back());
+    if (take_if('(')) return begin_capture();
+    if (take_if(')')) return end_capture();
+    if (peek() == 0) return kAccept;
+    return peek(1) == 0 && take_if('$') ? kEndOfText : read_literal();
+  }
+
+  Kind with_suffix(const ByteSet& bytes) {
+    item_.bytes = bytes;
+    const Kind kind = kKindBySuffix[peek()];
+    if (kind != kOne) take();
+    return kind;
+  }
+
+  // A long literal becomes several items, so that each takes a bounded time.
+  Kind read_literal() {
+    constexpr uint32_t kLiteralBytesMax = 32;
+    static constexpr std::array<bool, 256> kEndsLiteral = [] {
+      std::array<bool, 256> ends{};
+      ends[0] = true;
+      for (const char magic : std::string_view("%[.()$")) ends[static_cast<uint8_t>(magic)] = true;
+      return ends;
+    }();
+    if (const Kind kind = with_suffix(ByteSet().set(take())); kind != kOne) return kind;
+    uint32_t more = 0;
+    while (more + 1 < kLiteralBytesMax && !kEndsLiteral[peek(more)] &&
+           kKindBySuffix[peek(more + 1)] == kOne) {
+      ++more;
     }
+    item_.end.offset += more;
+    return more == 0 ? kOne : kLiteral;
   }
-  return !wanted;
-}
+
+  Kind read_escape() {
+    const uint8_t letter = take();
+    require(letter != 0, "malformed pattern (ends with '%')");
+    if (letter >= '0' && letter <= '9') {
+      item_.operand = static_cast<uint8_t>(letter - '1');
+      require(item_.operand < item_.end.captures && (item_.end.unclosed >> item_.operand & 1) == 0,
+              "invalid capture index");
+      return kBackReference;
+    }
+    if (letter == 'f') {
+      require(take_if('['), "missing '[' after '%f' in pattern");
+      item_.bytes = read_set();
+      return kFrontier;
+    }
+    if (letter != 'b') return with_suffix(kEscapedSets[letter]);
+    require(peek() != 0 && peek(1) != 0, "unbalanced pattern");
+    item_.bytes.set(take());
+    item_.operand = take();
+    return kBalanced;
+  }
+
+  // True if the set whose members begin at `first` ends at `offset`. A bracket is a member if it
+  // comes first, or after an odd number of percent signs.
+  bool set_ends_at(uint32_t first, uint32_t offset) const {
+    if (source_[offset] != ']' || offset == first) return false;
+    const std::string_view before(source_ + first, offset - first);
+    return (before.size() - (before.find_last_not_of('%') + 1)) % 2 == 0;
+  }
+
+  ByteSet read_set() {
+    constexpr uint32_t kMembersPerCheck = 256;
+    constexpr uint64_t kNsPerMember = 5;
+    const bool complement = take_if('^');
+    const uint32_t first = item_.end.offset;
+    const auto ends = [&](uint32_t ahead) {
+      require(peek(ahead) != 0, "malformed pattern (missing ']')");
+      return set_ends_at(first, item_.end.offset + ahead);
+    };
+    ByteSet members;
+    for (uint32_t count = 1; !ends(0); ++count) {
+      if (count % kMembersPerCheck == 0) spend(lua_, kMembersPerCheck * kNsPerMember);
+      const uint8_t byte = take();
+      if (byte == '%') {
+        // In [+-%%] the range takes one percent sign, and the other one adds the closing bracket.
+        members |= kEscapedSets[ends(0) ? peek() : take()];
+      } else if (peek() == '-' && !ends(1)) {
+        take();
+        members |= byte_range(byte, take());
+      } else {
+        members.set(byte);
+      }
+    }
+    take();
+    return complement ? ~members : members;
+  }
+
+  Kind begin_capture() {
+    static_assert(LUA_MAXCAPTURES <= 32, "PatternPosition::unclosed has too few bits");
+    require(item_.end.captures < LUA_MAXCAPTURES, "too many captures");
+    item_.operand = static_cast<uint8_t>(item_.end.captures++);
+    if (take_if(')')) return kCapturePosition;
+    item_.end.unclosed |= 1U << item_.operand;
+    return kCaptureBegin;
+  }
+
+  Kind end_capture() {
+    require(item_.end.unclosed != 0, "invalid pattern capture");
+    item_.operand = static_cast<uint8_t>(std::bit_width(item_.end.unclosed) - 1);
+    item_.end.unclosed ^= 1U << item_.operand;
+    return kCaptureEnd;
+  }
+
+  lua_State* const lua_;
+  const char* const source_;
+  PatternItem item_;
+};
 
 }  // namespace
 
-void Matcher::count_steps(ptrdiff_t steps) {
-  constexpr ptrdiff_t kUnchargedMax = 1000;
-  constexpr ptrdiff_t kNsPerStep = 4;
-  steps_ += steps;
-  if (steps_ < kUnchargedMax) return;
-  spend(lua_, static_cast<uint64_t>(std::exchange(steps_, 0) * kNsPerStep));
-}
-
-const char* Matcher::match(const char* at) {
-  captures_ = 0;
-  depth_ = 0;
-  return match(at, pattern_);
-}
-
-const char* Matcher::match(const char* at, const char* pattern) {
-  if (++depth_ > kDepthMax) luaL_error(lua_, "pattern too complex");
-  const char* end = match_rest(at, pattern);
-  --depth_;
-  return end;
-}
-
-const char* Matcher::match_rest(const char* at, const char* pattern) {
-  for (;;) {
-    count_steps();
-    switch (*pattern) {
-      case '\0':
-        return at;
-      case '(':
-        return pattern[1] == ')' ? open_capture(at, pattern + 2, kPosition)
-                                 : open_capture(at, pattern + 1, kOpen);
-      case ')':
-        return close_capture(at, pattern + 1);
-      case '$':
-        if (pattern[1] == '\0') return at == end_ ? at : nullptr;
-        break;
-      case '%':
-        if (pattern[1] == 'b') {
-          at = match_balanced(at, pattern + 2);
-          if (at == nullptr) return nullptr;
-          pattern += 4;
-          continue;
-        }
-        if (pattern[1] == 'f') {
-          const char* set = pattern + 2;
-          if (*set != '[') luaL_error(lua_, "missing '[' after '%%f' in pattern");
-          const char* set_end = end_of_item(set);
-          count_steps(set_end - set);
-          const int before = at == begin_ ? 0 : byte_of(at[-1]);
-          const int here = at == end_ ? 0 : byte_of(*at);
-          if (in_set(before, set, set_end - 1) || !in_set(here, set, set_end - 1)) return nullptr;
-          pattern = set_end;
-          continue;
-        }
-        if (std::isdigit(byte_of(pattern[1])) != 0) {
-          at = match_capture(at, pattern[1]);
-          if (at == nullptr) return nullptr;
-          pattern += 2;
-          continue;
-        }
-        break;
-      default:
-        break;
-    }
-    // Next is a single-byte item, and perhaps a quantifier.
-    const char* item_end = end_of_item(pattern);
-    count_steps(item_end - pattern);  // a set may be as long as any string
-    const bool first = matches_one(at, pattern, item_end);
-    switch (*item_end) {
-      case '?':
-        if (first) {
-          if (const char* end = match(at + 1, item_end + 1)) return end;
-        }
-        pattern = item_end + 1;
-        continue;
-      case '*':
-        return match_greedy(at, pattern, item_end);
-      case '+':
-        return first ? match_greedy(at + 1, pattern, item_end) : nullptr;
-      case '-':
-        return match_lazy(at, pattern, item_end);
-      default:
-        if (!first) return nullptr;
-        ++at;
-        pattern = item_end;
-    }
+void CompiledPattern::assign(std::string_view source) {
+  if (source.size() != source_.size() || source.size() > source_copy_.size() ||
+      std::memcmp(source.data(), source_copy_.data(), source.size()) != 0) {
+    source.copy(source_copy_.data(), source_copy_.size());
+    reached_ = 0;
   }
+  source_ = source;
 }
 
-const char* Matcher::end_of_item(const char* item) const {
-  const char first = *item++;
-  if (first == '%') {
-    if (*item == '\0') luaL_error(lua_, "malformed pattern (ends with '%%')");
-    return item + 1;
-  }
-  if (first != '[') return item;
-  if (*item == '^') ++item;
-  do {  // a ']' that comes first is part of the set
-    if (*item == '\0') luaL_error(lua_, "malformed pattern (missing ']')");
-    if (*item++ == '%' && *item != '\0') ++item;
-  } while (*item != ']');
-  return item + 1;
+[[gnu::flatten]] void CompiledPattern::compile(lua_State* lua, PatternPosition position,
+                                               PatternItem& item) {
+  item = ItemCompiler(lua, source_.data(), position).compile();
+  reached_ = std::max(reached_, item.end.item);
 }
 
-bool Matcher::matches_one(const char* at, const char* item, const char* item_end) {
-  if (at >= end_) return false;
-  const int byte = byte_of(*at);
-  switch (*item) {
-    case '.':
-      return true;
-    case '%':
-      return in_class(byte, byte_of(item[1]));
-    case '[':
-      return in_set(byte, item, item_end - 1);
-    default:
-      return byte_of(*item) == byte;
-  }
-}
-
-const char* Matcher::match_greedy(const char* at, const char* item, const char* item_end) {
-  const char* last = at;
-  for (; matches_one(last, item, item_end); ++last) count_steps(item_end - item);
-  for (; last >= at; --last) {
-    if (const char* end = match(last, item_end + 1)) return end;
-  }
-  return nullptr;
-}
-
-const char* Matcher::match_lazy(const char* at, const char* item, const char* item_end) {
-  for (;; ++at) {
-    if (const char* end = match(at, item_end + 1)) return end;
-    count_steps(item_end - item);
-    if (!matches_one(at, item, item_end)) return nullptr;
-  }
-}
-
-// --- captures -----------------------------------------------------------------------------------
-
-const char* Matcher::open_capture(const char* at, const char* pattern, ptrdiff_t mark) {
-  if (captures_ >= kCapturesMax) luaL_error(lua_, "too many captures");
-  capture_[captures_++] = {at, mark};
-  const char* end = match(at, pattern);
-  if (end == nullptr) --captures_;
-  return end;
-}
-
-const char* Matcher::close_capture(const char* at, const char* pattern) {
-  int open = captures_ - 1;
-  while (open >= 0 && capture_[open].size != kOpen) --open;
-  if (open < 0) luaL_error(lua_, "invalid pattern capture");
-  capture_[open].size = at - capture_[open].begin;
-  const char* end = match(at, pattern);
-  if (end == nullptr) capture_[open].size = kOpen;
-  return end;
-}
-
-// %bxy: from an x to the y that closes it.
-const char* Matcher::match_balanced(const char* at, const char* pattern) {
-  if (pattern[0] == '\0' || pattern[1] == '\0') luaL_error(lua_, "unbalanced pattern");
-  if (at >= end_ || *at != pattern[0]) return nullptr;
-  int depth = 1;
-  for (++at; at < end_; ++at) {
-    count_steps();
-    if (*at == pattern[1]) {
-      if (--depth == 0) return at + 1;
-    } else if (*at == pattern[0]) {
-      ++depth;
-    }
-  }
-  return nullptr;
-}
-
-const char* Matcher::match_capture(const char* at, char digit) {
-  constexpr size_t kBytesComparedPerStep = 16;
-  const int index = digit - '1';
-  if (index < 0 || index >= captures_ || capture_[index].size == kOpen) {
-    luaL_error(lua_, "invalid capture index");
-  }
-  const auto size = static_cast<size_t>(capture_[index].size);
-  if (size > static_cast<size_t>(end_ - at)) return nullptr;
-  count_steps(static_cast<ptrdiff_t>(size / kBytesComparedPerStep));
-  return std::memcmp(capture_[index].begin, at, size) == 0 ? at + size : nullptr;
-}
-
-void Matcher::push_capture(int index, const char* from, const char* to) {
-  if (index >= captures_) {
-    if (index != 0) luaL_error(lua_, "invalid capture index");
-    lua_pushlstring(lua_, from, static_cast<size_t>(to - from));
-    return;
-  }
-  const Capture& capture = capture_[index];
-  if (capture.size == kOpen) luaL_error(lua_, "unfinished capture");
-  if (capture.size == kPosition) {
-    lua_pushinteger(lua_, capture.begin - begin_ + 1);
-  } else {
-    lua_pushlstring(lua_, capture.begin, static_cast<size_t>(capture.size));
-  }
-}
-
-int Matcher::push_captures(const char* from, const char* to) {
-  const int count = captures_ == 0 && from != nullptr ? 1 : captures_;
-  luaL_checkstack(lua_, count, "too many captures");
-  for (int i = 0; i < count; ++i) push_capture(i, from, to);
-  return count;
+// Lua interns its strings, so the address serves as a hash of the content.
+CompiledPattern& PatternCache::get(std::string_view source) {
+  CompiledPattern& pattern = slots_[reinterpret_cast<uintptr_t>(source.data()) % slots_.size()];
+  pattern.assign(source);
+  return pattern;
 }
 
 }  // namespace raftkv::lua

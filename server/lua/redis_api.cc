@@ -186,6 +186,16 @@ int debug(lua_State*) {
   return 0;
 }
 
+// Like REDIS_VERSION, these fields name the release whose behaviour a script may expect.
+void set_valkey_identity(lua_State* lua) {
+  lua_pushliteral(lua, "valkey");
+  lua_setfield(lua, -2, "SERVER_NAME");
+  lua_pushliteral(lua, "8.0.0");
+  lua_setfield(lua, -2, "VALKEY_VERSION");
+  lua_pushinteger(lua, 0x08'00'00);
+  lua_setfield(lua, -2, "VALKEY_VERSION_NUM");
+}
+
 }  // namespace
 
 int open_redis(lua_State* lua) {
@@ -218,6 +228,7 @@ int open_redis(lua_State* lua) {
   }
   lua_pushstring(lua, resp::kRedisVersion);
   lua_setfield(lua, -2, "REDIS_VERSION");
+  if (!context_of(lua).is_legacy()) set_valkey_identity(lua);
   return 1;
 }
 

@@ -32,49 +32,33 @@ bool unwrap_protected(lua_State* lua, int index) {
   return is_protected;
 }
 
-int next(lua_State* lua) {
-  unwrap_protected(lua, 1);
-  luaL_checktype(lua, 1, LUA_TTABLE);
-  lua_settop(lua, 2);
-  if (lua_next(lua, 1) != 0) return 2;
-  lua_pushnil(lua);
-  return 1;
+// Continues with Lua's own function, which is upvalue 1 of its wrapper.
+int call_stock_function(lua_State* lua) {
+  return lua_tocfunction(lua, lua_upvalueindex(1))(lua);
 }
 
+// next() and rawget().
+int read_raw_table(lua_State* lua) {
+  unwrap_protected(lua, 1);
+  return call_stock_function(lua);
+}
+
+// Upvalue 1 is our next(). The argument is not unwrapped, because the script gets it back.
 int pairs(lua_State* lua) {
   if (lua_type(lua, 1) != LUA_TUSERDATA) luaL_checktype(lua, 1, LUA_TTABLE);
-  lua_pushvalue(lua, lua_upvalueindex(1));
-  lua_pushvalue(lua, 1);
+  for (const int result : {lua_upvalueindex(1), 1}) lua_pushvalue(lua, result);
   lua_pushnil(lua);
   return 3;
 }
 
-int rawget(lua_State* lua) {
-  unwrap_protected(lua, 1);
-  luaL_checktype(lua, 1, LUA_TTABLE);
-  luaL_checkany(lua, 2);
-  lua_settop(lua, 2);
-  lua_rawget(lua, 1);
-  return 1;
-}
-
 int rawset(lua_State* lua) {
-  if (unwrap_protected(lua, 1)) {
-    lua_pushstring(lua, kReadonly);
-    return lua_error(lua);
-  }
-  luaL_checktype(lua, 1, LUA_TTABLE);
-  luaL_checkany(lua, 2);
-  luaL_checkany(lua, 3);
-  lua_settop(lua, 3);
-  lua_rawset(lua, 1);
-  return 1;
+  if (!unwrap_protected(lua, 1)) return call_stock_function(lua);
+  lua_pushstring(lua, kReadonly);  // Redis gives no line number here
+  return lua_error(lua);
 }
 
-// Upvalue 1 is Lua's own function.
 int setmetatable(lua_State* lua) {
-  if (unwrap_protected(lua, 1)) return raise_readonly_table_error(lua);
-  return lua_tocfunction(lua, lua_upvalueindex(1))(lua);
+  return unwrap_protected(lua, 1) ? raise_readonly_table_error(lua) : call_stock_function(lua);
 }
 
 int type(lua_State* lua) {
@@ -84,18 +68,14 @@ int type(lua_State* lua) {
   return 1;
 }
 
-// As lua_pcall(), but an error of redis.call() is returned as its text.
+// As Lua's pcall(), but an error of redis.call() is returned as its text.
 int pcall(lua_State* lua) {
-  luaL_checkany(lua, 1);
-  const int status = lua_pcall(lua, lua_gettop(lua) - 1, LUA_MULTRET, 0);
-  if (status != 0 && lua_istable(lua, -1)) {
-    lua_pushliteral(lua, "err");
-    lua_rawget(lua, -2);
-    lua_isstring(lua, -1) ? lua_replace(lua, -2) : lua_pop(lua, 1);
-  }
-  lua_pushboolean(lua, status == 0);
-  lua_insert(lua, 1);
-  return lua_gettop(lua);
+  const int results = call_stock_function(lua);
+  if (lua_toboolean(lua, -results) != 0 || !lua_istable(lua, -1)) return results;
+  lua_pushliteral(lua, "err");
+  lua_rawget(lua, -2);
+  lua_remove(lua, lua_isstring(lua, -1) != 0 ? -2 : -1);
+  return results;
 }
 
 // Calls the error handler that the script gave to xpcall() (upvalue 1), unless it has timed out.
@@ -110,14 +90,11 @@ int handle_error(lua_State* lua) {
 }
 
 int xpcall(lua_State* lua) {
-  luaL_checkany(lua, 2);
-  lua_settop(lua, 2);
-  lua_pushcclosure(lua, handle_error, 1);
-  lua_insert(lua, 1);
-  const int status = lua_pcall(lua, 0, LUA_MULTRET, 1);
-  lua_pushboolean(lua, status == 0);
-  lua_replace(lua, 1);
-  return lua_gettop(lua);
+  if (lua_gettop(lua) >= 2) {
+    lua_settop(lua, 2);
+    lua_pushcclosure(lua, handle_error, 1);
+  }
+  return call_stock_function(lua);
 }
 
 // --- coroutines ---------------------------------------------------------------------------------
@@ -146,7 +123,7 @@ int resume_wrapped(lua_State* lua) {
 
 // Upvalue 1 is Lua's own function.
 int wrap_coroutine(lua_State* lua) {
-  lua_tocfunction(lua, lua_upvalueindex(1))(lua);
+  call_stock_function(lua);
   lua_getupvalue(lua, -1, 1);
   lua_insert(lua, -2);
   lua_pushcclosure(lua, resume_wrapped, 2);
@@ -270,6 +247,13 @@ void set_function(lua_State* lua, const char* name, lua_CFunction function) {
   lua_setfield(lua, -2, name);
 }
 
+// As set_function(), for a function that uses call_stock_function().
+void wrap_stock_function(lua_State* lua, const char* name, lua_CFunction wrapper) {
+  lua_getglobal(lua, name);
+  lua_pushcclosure(lua, wrapper, 1);
+  lua_setfield(lua, -2, name);
+}
+
 // Seconds since an arbitrary moment. Replicas need not agree: they get only a script's effects.
 int os_clock(lua_State* lua) {
   lua_pushnumber(lua, static_cast<lua_Number>(context_of(lua).now_ns()) / 1e9);
@@ -320,16 +304,20 @@ void raise_on_missing_field(lua_State* lua) {
   lua_setmetatable(lua, -2);
 }
 
-void make_table_readonly(lua_State* lua) {
-  lua_newuserdata(lua, 0);
+void make_view_metatable(lua_State* lua) {
   lua_createtable(lua, 0, 3);
-  lua_pushvalue(lua, -3);
+  lua_insert(lua, -2);
   lua_setfield(lua, -2, "__index");
   set_function(lua, "__newindex", raise_readonly_table_error);
   lua_pushboolean(lua, 0);
   lua_setfield(lua, -2, "__metatable");
+}
+
+void make_table_readonly(lua_State* lua) {
+  make_view_metatable(lua);
+  lua_newuserdata(lua, 0);
+  lua_insert(lua, -2);
   lua_setmetatable(lua, -2);
-  lua_replace(lua, -2);
 }
 
 void push_globals(lua_State* lua) {
@@ -347,19 +335,17 @@ void push_globals(lua_State* lua) {
   set_function(lua, "collectgarbage", collectgarbage);
   set_function(lua, "load", load);
   set_function(lua, "loadstring", loadstring);
-  set_function(lua, "pcall", pcall);
-  set_function(lua, "rawget", rawget);
-  set_function(lua, "rawset", rawset);
+  wrap_stock_function(lua, "pcall", pcall);
+  wrap_stock_function(lua, "rawget", read_raw_table);
+  wrap_stock_function(lua, "rawset", rawset);
   set_function(lua, "type", type);
   set_function(lua, "unpack", unpack);
-  set_function(lua, "xpcall", xpcall);
-  set_function(lua, "next", next);
+  wrap_stock_function(lua, "xpcall", xpcall);
+  wrap_stock_function(lua, "next", read_raw_table);
   lua_getfield(lua, -1, "next");
   lua_pushcclosure(lua, pairs, 1);
   lua_setfield(lua, -2, "pairs");
-  lua_getglobal(lua, "setmetatable");
-  lua_pushcclosure(lua, setmetatable, 1);
-  lua_setfield(lua, -2, "setmetatable");
+  wrap_stock_function(lua, "setmetatable", setmetatable);
 
   lua_getfield(lua, -1, "coroutine");
   guard_coroutines(lua);
@@ -370,6 +356,7 @@ void push_globals(lua_State* lua) {
   lua_pop(lua, 1);
   lua_getfield(lua, -1, "string");
   bound_string_library(lua);
+  bound_string_search(lua);
   lua_pop(lua, 1);
   lua_getfield(lua, -1, "table");
   bound_table_library(lua);

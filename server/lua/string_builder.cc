@@ -4,7 +4,7 @@
 
 namespace raftkv::lua {
 
-void StringBuilder::add(std::string_view bytes) {
+void StringBuilder::add_in_pieces(std::string_view bytes) {
   reserve(size_ + bytes.size());
   while (!bytes.empty()) {
     const size_t piece = std::min(bytes.size(), kPieceBytes);

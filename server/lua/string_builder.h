@@ -17,7 +17,10 @@ class StringBuilder {
   explicit StringBuilder(lua_State* lua) : lua_(lua), context_(context_of(lua)) {}
 
   void add(char byte) { *extend(1) = byte; }
-  void add(std::string_view bytes);
+  void add(std::string_view bytes) {
+    if (bytes.size() == 1) return add(bytes.front());
+    if (!bytes.empty()) add_in_pieces(bytes);
+  }
   // Makes room for a string of this size, so that one above the limit fails at once.
   void reserve(size_t bytes) {
     if (bytes > context_.scratch().size()) grow(bytes);
@@ -26,7 +29,7 @@ class StringBuilder {
   // long text in pieces.
   char* extend(size_t bytes) {
     reserve(size_ + bytes);
-    spend(lua_, 1 + bytes);
+    if (!context_.spend_ns(1 + bytes)) raise_timeout(lua_);
     return context_.scratch().data() + std::exchange(size_, size_ + bytes);
   }
 
@@ -39,6 +42,7 @@ class StringBuilder {
   static constexpr size_t kPieceBytes = size_t{64} << 10;
 
  private:
+  void add_in_pieces(std::string_view bytes);
   void grow(size_t bytes);
 
   lua_State* const lua_;

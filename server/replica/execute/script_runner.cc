@@ -279,4 +279,8 @@ void ScriptRunner::call_function(resp::ReplyWriter& reply) {
             reply);
 }
 
+lua::Dialect ScriptRunner::dialect() const {
+  return lua::dialect_of(state_.cluster_version());
+}
+
 }  // namespace raftkv::server

@@ -87,6 +87,7 @@ class ScriptRunner final : private lua::ScriptHost {
   void call(Args args, resp::ReplyWriter& reply) override;
   bool knows(Args args) override { return CommandTable::instance().resolve(args) != nullptr; }
   bool permits(Args args) override;
+  lua::Dialect dialect() const override;
   void log(int level, std::string_view text) override {
     consensus_.ports().log_script_message(level, text);
   }

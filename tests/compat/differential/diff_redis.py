@@ -415,7 +415,8 @@ def main():
             pair.run_and_dump(containers.round(), f"seed {options.seed} containers {number}")
             pair.run_and_dump(streams.round(), f"seed {options.seed} streams {number}")
             diff_stream.exchange(pair)
-            pair.run(scripts.round(), f"seed {options.seed} scripts {number}")
+            with pair.without_valkey():
+                pair.run(scripts.round() + scripts.registration(), f"seed {options.seed} scripts {number}")
             for family in drawn_families:
                 special = getattr(sys.modules[family.__module__], "COMPARE", {})
                 with pair.without_valkey(isinstance(family, diff_functions.Generator)):

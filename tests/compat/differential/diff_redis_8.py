@@ -5,6 +5,8 @@ import random
 from tests.compat.differential import diff_newer, diff_stream
 
 BY_HAND = r"""
+EVAL "local j = cjson.new() j.decode_array_with_array_mt(true) return j.encode(j.decode('[[], {}, [1, []]]'))" 0
+EVAL "return cjson.encode(setmetatable({1, x = 2}, {__is_cjson_array = true}))" 0
 SET text abc
 XADD s 1 a 1
 XGROUP CREATE s g 0

@@ -1,6 +1,8 @@
-"""Scripts for diff_redis.py: written by hand, and with random patterns of Lua."""
+"""Scripts for diff_redis.py, written by hand. diff_lua.py has the random ones."""
 
-import random
+from tests.compat.differential import diff_lua
+
+Generator = diff_lua.Generator
 
 # Each line is the source of one script. It runs with the keys {s}1 and {s}2 and the arguments 5 and "a b".
 SCRIPTS = r"""
@@ -106,8 +108,8 @@ return coroutine.yield(1)
 local t = {} for k in pairs(string) do t[#t + 1] = k end table.sort(t) return t
 local t = {} for k in pairs(table) do t[#t + 1] = k end table.sort(t) return t
 local t = {} for k in pairs(math) do t[#t + 1] = k end table.sort(t) return t
-local t = {} for k in pairs(redis) do t[#t + 1] = k end table.sort(t) return t
-local t = {} for k in pairs(cjson) do t[#t + 1] = k end table.sort(t) return t
+local t = {} for k in pairs(redis) do if k ~= 'SERVER_NAME' and not k:find('^VALKEY') then t[#t + 1] = k end end table.sort(t) return t
+local t = {} for k in pairs(cjson) do if k ~= 'decode_array_with_array_mt' then t[#t + 1] = k end end table.sort(t) return t
 local t = {} for k in pairs(bit) do t[#t + 1] = k end table.sort(t) return t
 local t = {} for k in pairs(struct) do t[#t + 1] = k end table.sort(t) return t
 math.randomseed(7) return {math.random(100), math.random(5, 9), tostring(math.random()), math.random(1000000)}
@@ -239,6 +241,16 @@ return struct.size('>i4bh')
 return struct.size('s')
 return struct.pack('y', 1)
 return struct.pack('i4')
+return struct.pack('=i', 1)
+return struct.pack('!3')
+return struct.pack('c3', 'a')
+return struct.pack('i16>i16', -2, -2)
+return struct.size('c2147483647c2147483647')
+return {struct.unpack('c1c0', '2abc')}
+return struct.unpack(('b'):rep(9000), ('a'):rep(9000))
+return {('aaa'):gsub('a', 'b', 2^32 + 1)}
+return {('a'):rep(40):find(('(a)'):rep(32))}
+return {('a'):rep(40):find(('(a)'):rep(33))}
 return struct.pack('LLLLLL', 2^63, 2^64, 1e300, -1e300, 0/0, -1.5)
 return string.rep('ab', 3) .. string.rep('x', 0) .. string.rep('x', -1)
 return {('hello world'):find('o w'), ('hello'):find('l', 1, true), ('hello'):find('xyz'), ('hello'):find('')}
@@ -333,41 +345,3 @@ def by_hand():
         source = ""
     for call in CALLS:
         yield [word.encode() for word in call]
-
-
-class Generator:
-    """Random patterns on random texts, because the matching of patterns is our own implementation."""
-
-    ITEMS = ["a", "b", ".", "%a", "%d", "%w", "%s", "%.", "[ab]", "[^a]", "[a-c%d]", "%u", "%z", "[]x]", "%S", "x"]
-    OTHERS = ["()", "%1", "%b()", "%f[%w]", "$", "^", "(", ")", "%f", "[", "%"]
-
-    def __init__(self, seed):
-        self.random = random.Random(f"scripts/{seed}")
-
-    def pattern(self):
-        draw = self.random
-        parts = [draw.choice(self.ITEMS) + draw.choice(["", "", "*", "+", "-", "?"]) for _ in range(draw.randint(1, 5))]
-        if draw.random() < 0.4:
-            first = draw.randint(0, len(parts) - 1)
-            parts.insert(draw.randint(first + 1, len(parts)), ")")
-            parts.insert(first, "(")
-        if draw.random() < 0.2:
-            parts.insert(draw.randint(0, len(parts)), draw.choice(self.OTHERS))
-        if draw.random() < 0.2:
-            parts.insert(0, "^")
-        if draw.random() < 0.2:
-            parts.append("$")
-        return "".join(parts)
-
-    def round(self):
-        script = (
-            b"local s, p, t = ARGV[1], ARGV[2], {} "
-            b"local function add(...) for i = 1, select('#', ...) do t[#t + 1] = tostring((select(i, ...))) end end "
-            b"add(pcall(string.find, s, p)) add(pcall(string.match, s, p, 2)) add(pcall(string.gsub, s, p, '<%0>')) "
-            b"add(pcall(function() for a, b in string.gmatch(s, p) do add(a, b) end end)) return t"
-        )
-        commands = []
-        for _ in range(50):
-            text = "".join(self.random.choice("aabbcx1 .()A") for _ in range(self.random.randint(0, 12)))
-            commands.append([b"EVAL", script, b"0", text.encode(), self.pattern().encode()])
-        return commands

@@ -42,7 +42,9 @@ class Answers final : public ScriptHost {
   }
   bool knows(std::span<const std::string_view>) override { return true; }
   void log(int, std::string_view text) override { logged = text; }
+  Dialect dialect() const override { return dialect_of(cluster_version); }
 
+  uint32_t cluster_version = 3;
   std::vector<std::string> calls;
   std::string logged;
   std::vector<std::string> alike;
@@ -148,6 +150,7 @@ TEST_F(Scripts, LeaveNothingForTheNextOne) {
                               "redis.x = 1",
                               "string.x = 1",
                               "rawset(string, 'x', 1)",
+                              "select(2, pairs(string)).x = 1",
                               "getmetatable('').__index = {}",
                               "getmetatable('').__index.x = 1",
                               "setmetatable(_G, {__index = {x = 1}})",
@@ -226,6 +229,9 @@ TEST_F(Scripts, AreStoppedSoonWhateverTakesTheirTime) {
            "xpcall(function() while true do end end, function() while true do end end)",
            "coroutine.wrap(function() xpcall(function() while true do end end, function() while "
            "true do end end) end)()",
+           "return ('a'):rep(100):find(('a?'):rep(100) .. 'b')",
+           "return ('a'):rep(1000000):find('(a*)%1b')",
+           "return ('a'):rep(1000000):match(('a'):rep(500000) .. 'b')",
            "return ('('):rep(4000000):find('%b()')",
            "return ('a'):rep(4000000):find('[' .. ('b'):rep(4000000) .. ']')",
            "local s = ('1'):rep(4000000) while true do local n = s + 0 end",
@@ -380,6 +386,62 @@ TEST_F(Scripts, EncodeJsonAsCjsonDoes) {
     EXPECT_EQ(run("local v " + code + " return {ok = select(2, pcall(cjson.encode, v))}"),
               "+" + text + "\r\n");
   }
+}
+
+TEST_F(Scripts, KeepEmptyJsonArraysOnRequest) {
+  const std::string on = "cjson.decode_array_with_array_mt(true) local t = cjson.decode('[]') ";
+  const std::string round_trip = "return cjson.encode(cjson.decode('[[],{}]'))";
+  EXPECT_EQ(run(on + round_trip), "$7\r\n[[],{}]\r\n");
+  EXPECT_EQ(run(round_trip), "$7\r\n[{},{}]\r\n");
+  EXPECT_EQ(run(on + "return cjson.encode(setmetatable({1, x = 2}, getmetatable(t)))"),
+            "$3\r\n[1]\r\n");
+  EXPECT_THAT(run(on + "getmetatable(t).__is_cjson_array = false"), HasSubstr("readonly table"));
+  run(on + "table.insert(getmetatable(t), 1)");
+  EXPECT_EQ(run(on + "return #getmetatable(t)"), ":0\r\n");
+}
+
+TEST_F(Scripts, SeeChangesOfTheLibrariesOnlyFromClusterVersion3) {
+  const char* const cases[][3] = {
+      {"server.SERVER_NAME", "$-1", "valkey"},
+      {"server.VALKEY_VERSION", "$-1", "8.0.0"},
+      {"server.VALKEY_VERSION_NUM", "$-1", ":524288"},
+      {"type(cjson.decode_array_with_array_mt)", "nil", "function"},
+      {"cjson.encode(setmetatable({}, {__is_cjson_array = true}))", "{}", "[]"},
+      {"cmsgpack.unpack_limit('ab', 0, 1)", ":98", ":1"},
+      {"('aaa'):gsub('a', 'b', 2^32 + 1)", "bbb", "baa"},
+      {"struct.pack('>=h', 0x6162)", "\nba\r", "invalid format option '='"},
+      {"struct.pack('!3')", "alignment is not", "alignment 3 is not"},
+      {"struct.pack('c2', 'a')", "argument #2", "argument #3"},
+      {"struct.size('x2')", "invalid format option '2'", ":1\r"},
+      {"struct.unpack('b', 'a', -1)", "1 or greater", "too short"},
+      {"struct.unpack(' ', 'a', 3)", ":2\r", "too short"}};
+  for (const auto& [expression, before, after] : cases) {
+    answers.cluster_version = 2;
+    EXPECT_THAT(run(std::string("return ") + expression), HasSubstr(before)) << expression;
+    answers.cluster_version = 3;
+    EXPECT_THAT(run(std::string("return ") + expression), HasSubstr(after)) << expression;
+  }
+}
+
+TEST_F(Scripts, MayUseOtherPatternsBetweenTwoMatches) {
+  EXPECT_EQ(
+      run("return (('a1b22c'):gsub('%d+', function(digits) "
+          "for i = 1, 2000 do digits:match('%a' .. i) end collectgarbage() return #digits end))"),
+      "$5\r\na1b2c\r\n");
+}
+
+TEST_F(Scripts, DoNotMistakeAPatternForAFreedOneAtTheSameAddress) {
+  EXPECT_EQ(run("for i = 0, 99 do assert(('0123456789'):find('[' .. i % 10 .. ']') == i % 10 + 1) "
+                "collectgarbage() end return 1"),
+            ":1\r\n");
+}
+
+TEST_F(Scripts, MatchPatternsOfAnyLengthButLimitedComplexity) {
+  EXPECT_EQ(run("return ('a'):rep(1e6):match('a*()' .. ('.'):rep(100))"), ":999901\r\n");
+  EXPECT_EQ(run("return #('a'):rep(1e6):match(('.'):rep(1e6))"), ":1000000\r\n");
+  EXPECT_EQ(run("return #('a'):rep(300):match(('a?'):rep(199))"), ":199\r\n");
+  EXPECT_THAT(run("return ('a'):rep(300):match(('a?'):rep(200))"),
+              HasSubstr("pattern too complex"));
 }
 
 TEST_F(Scripts, ResumeCoroutinesWithoutFreeMemory) {

@@ -84,6 +84,13 @@ TEST(ClusterVersion, ANodeThatJoinsLearnsFromASideMessageThatItIsTooOld) {
   EXPECT_EQ(hear({.supported = kFuture, .cluster = kFuture}), kFuture);
 }
 
+TEST_F(UnfinishedUpgrade, HidesNewLuaFeaturesFromScripts) {
+  constexpr char kScript[] = "EVAL return(server.SERVER_NAME) 0";
+  EXPECT_EQ(client.call(kScript), "$-1\r\n");
+  ASSERT_EQ(finish(), "+OK\r\n");
+  EXPECT_EQ(client.call(kScript), "$6\r\nvalkey\r\n");
+}
+
 TEST_F(UnfinishedUpgrade, NewCommandsStayOutOfTheLogHoweverTheyAreSent) {
   const std::string session = client.call("RAFT.SESSION OPEN").substr(1);
   const raft::Index before = node.replica().state().applied_index();
