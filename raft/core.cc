@@ -196,7 +196,7 @@ void Core::restore(const SnapshotMeta& meta) {
 bool Core::needs_persist() const {
   const HardState& submitted = disk.submitted_state();
   return hard.term != submitted.term || hard.vote != submitted.vote || compaction_ ||
-         log.last_index() != disk.submitted_index();
+         log.last_index() != disk.submitted_index() || probe_is_due_;
 }
 
 DiskWrite Core::take_persist() {
@@ -205,6 +205,7 @@ DiskWrite Core::take_persist() {
   if (first <= log.last_index()) log.read(first, log.last_index(), SIZE_MAX, persist.entries);
   // The commit index alone is not worth a write, but it is stored along with other changes.
   if (hard != disk.submitted_state()) persist.hard_state = hard;
+  persist.is_probe = std::exchange(probe_is_due_, false);
   persist.compaction = std::exchange(compaction_, std::nullopt);
   persist.token =
       disk.submit(hard, log.last_term(), log.last_index(), !persist.entries.empty(), now);

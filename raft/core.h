@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <deque>
+#include <map>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -70,6 +71,14 @@ class Core {
   // --- the disk -------------------------------------------------------------------------------
 
   bool term_is_durable() const { return disk.durable_state().term == hard.term; }
+  bool vote_is_syncing() const {
+    return hard.vote != 0 && (!term_is_durable() || disk.durable_state().vote != hard.vote);
+  }
+  // See Status.
+  uint64_t synced_reply_timeout_us() const {
+    return options.election_timeout_us + std::min(disk.last_latency_us(), options.disk_stall_us);
+  }
+  void probe_disk() { probe_is_due_ = disk.idle() && term() != 0; }
   bool needs_persist() const;
   DiskWrite take_persist();
   void persisted(const PersistToken& token);
@@ -83,6 +92,16 @@ class Core {
   // own log's end and the end of a log that we lost to disk damage.
   LogEnd min_candidate_log() const { return std::max(log.end(), lost_log_end_); }
 
+  // --- fitness to lead ------------------------------------------------------------------------
+
+  Fitness fitness() const {
+    return repairing() || rolled_back || disk_stalled() ? Fitness::kUnfit : host_fitness;
+  }
+  Fitness rating_of(NodeId id) const {
+    const auto rating = ratings.find(id);
+    return rating == ratings.end() ? Fitness::kFit : rating->second;
+  }
+
   // --- state ----------------------------------------------------------------------------------
 
   const Options options;
@@ -92,10 +111,11 @@ class Core {
   HardState hard;  // the present state; `disk` knows what of it is durable
   Role role = Role::kFollower;
   NodeId leader = 0;
-  MonotonicUs successor_due = 0;       // when the election that replaces our leader should end
-  bool electable = options.electable;  // see Node::set_electable
-  Index applied = 0;                   // returned in Ready::apply
-  bool rolled_back = false;            // see Status
+  MonotonicUs successor_due = 0;           // when the election that replaces our leader should end
+  Fitness host_fitness = options.fitness;  // see Node::set_fitness
+  std::map<NodeId, Fitness> ratings;       // see Node::set_ratings
+  Index applied = 0;                       // returned in Ready::apply
+  bool rolled_back = false;                // see Status
   MonotonicUs now;
 
   std::vector<Message> outgoing;
@@ -108,6 +128,7 @@ class Core {
 
   SnapshotMeta snapshot_;  // the newest one; the disk may not have recorded it yet
   LogEnd lost_log_end_;
+  bool probe_is_due_ = false;
   std::optional<LogCompaction> compaction_;  // for the next DiskWrite
   std::vector<Message> after_next_write_;    // for the next DiskWrite
   // Messages that wait for a DiskWrite that is in flight: its sequence, and the message.

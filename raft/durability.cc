@@ -47,6 +47,7 @@ void Durability::complete(const PersistToken& token, MonotonicUs now) {
     durable_state_ = write.state;
     durable_index_ = std::max(durable_index_, write.valid_index);
     completed_sequence_ = write.token.sequence;
+    last_latency_us_ = now - write.submitted_at;
     pending_.pop_front();
   }
 }

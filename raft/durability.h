@@ -53,6 +53,8 @@ class Durability {
   bool idle() const { return pending_.empty(); }
   uint64_t submitted_sequence() const { return submitted_sequence_; }
   uint64_t completed_sequence() const { return completed_sequence_; }
+  // From the submission of the last completed write to its completion.
+  uint64_t last_latency_us() const { return last_latency_us_; }
   // Returns since when writes are pending without a completion; nullopt if no write is pending.
   std::optional<MonotonicUs> busy_since() const {
     if (pending_.empty()) return std::nullopt;
@@ -74,6 +76,7 @@ class Durability {
   uint64_t submitted_sequence_ = 0;
   uint64_t completed_sequence_ = 0;
   MonotonicUs completed_at_ = 0;
+  uint64_t last_latency_us_ = 0;
   std::deque<Pending> pending_;
 };
 

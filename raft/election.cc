@@ -1,5 +1,7 @@
 #include "raft/election.h"
 
+#include <utility>
+
 #include "base/check.h"
 
 namespace raftkv::raft {
@@ -17,20 +19,30 @@ bool Election::is_only_voter() const {
          core_.members.current().index <= core_.commit();
 }
 
-void Election::on_electable() {
-  if (core_.role == Role::kFollower && is_only_voter() && may_campaign() && !core_.disk_stalled()) {
-    campaign(false);
-  }
+void Election::on_fitness_changed() {
+  if (core_.role == Role::kFollower && is_only_voter() && may_campaign()) campaign(false);
 }
 
-bool Election::may_campaign() const {
-  return core_.electable && !core_.repairing() &&
-         core_.members.votes_since(core_.commit(), core_.self());
+bool Election::may_campaign(Fitness worst) const {
+  return core_.fitness() <= worst && core_.members.votes_since(core_.commit(), core_.self());
 }
 
-void Election::set_timer() {
-  const uint64_t timeout = core_.options.election_timeout_us;
-  deadline_ = core_.now + timeout + random_.below(timeout);
+// A rating worse than kSlow merely repeats an earlier value of this node's own fitness.
+bool Election::lets_others_go_first() const {
+  return !is_only_voter() &&
+         (core_.fitness() != Fitness::kFit || core_.rating_of(core_.self()) == Fitness::kSlow);
+}
+
+void Election::set_timer(uint64_t timeout_us) {
+  deadline_ = core_.now + timeout_us + random_.below(timeout_us);
+}
+
+void Election::on_vote_durable() {
+  vote_durable_at_ = core_.now;
+  if (candidacy_) count(candidacy_->votes, core_.self(), Vote::kGranted);
+  if (core_.leader != 0) return;
+  set_timer(core_.synced_reply_timeout_us());
+  if (core_.now < core_.successor_due) await_successor();
 }
 
 void Election::become_follower(Term term, NodeId leader) {
@@ -48,18 +60,18 @@ void Election::become_follower(Term term, NodeId leader) {
   core_.role = Role::kFollower;
   if (leader != 0 && leader != core_.leader) core_.leader_changes++;
   core_.leader = leader;
-  votes_.clear();
+  candidacy_.reset();
 }
 
 // A leader is replaced only by a transfer or after a quorum of pre-votes, so its successor is
-// usually known within a round trip.
+// usually known within a round trip and a sync.
 void Election::await_successor() {
-  core_.successor_due = core_.now + core_.options.election_timeout_us;
+  core_.successor_due = core_.now + core_.synced_reply_timeout_us();
 }
 
 void Election::heard_from_leader() {
   last_contact_ = core_.now;
-  leader_down_ = false;
+  leader_down_ = has_deferred_ = false;
   early_deadline_ = kNever;
   set_timer();
 }
@@ -72,9 +84,10 @@ void Election::tick() {
   if (core_.now < promised_until_) return;
   if (core_.now >= early_deadline_) pre_campaign_early();
   if (core_.role == Role::kLeader || core_.now < deadline_) return;
-  if (core_.disk_stalled() || !may_campaign()) {
-    // A node that can't campaign goes on waiting, but without a leader. (If the disk hangs, the
-    // node can't store its own vote.)
+  if (core_.vote_is_syncing() && may_campaign()) return set_timer();
+  const bool defers = !candidacy_ && lets_others_go_first() && !std::exchange(has_deferred_, true);
+  if (defers || !may_campaign()) {
+    // The node goes on waiting, but without a leader.
     become_follower(core_.term(), 0);
     set_timer();
     return;
@@ -102,7 +115,8 @@ void Election::on_peer_down(NodeId peer) {
   });
   // Voters start their pre-votes in the order of their ids. Even the first waits a little, so that
   // the other voters have also noticed that the leader is down, and their promises have ended.
-  set_early_timer(stagger_us() / 2 + static_cast<uint64_t>(rank) * stagger_us());
+  set_early_timer(stagger_us() / 2 + static_cast<uint64_t>(rank) * stagger_us() +
+                  (lets_others_go_first() ? stagger_cycle_us() : 0));
 }
 
 // Returns the delay between the early pre-votes of two voters. It is half a round trip or more, so
@@ -124,17 +138,18 @@ void Election::set_early_timer(uint64_t delay_us) {
 // next try. Waiting for a quorum to refuse could take forever, since the leader does not vote.
 void Election::pre_campaign_early() {
   set_early_timer(stagger_cycle_us());
-  if (!core_.disk_stalled() && may_campaign()) pre_campaign();
+  if (may_campaign(Fitness::kSlow)) pre_campaign();
 }
 
-// This node has granted a pre-vote, and leaves the candidate time to win. If two early pre-votes
-// cross, both could succeed and split the votes. So the node with the shorter log, or else with the
-// higher id, withdraws.
+// This node has granted a pre-vote, and leaves the candidate time to win. If two pre-votes
+// cross, as they usually do on slow links, both could succeed and split the votes. So the node with
+// the shorter log, or else with the higher id, withdraws.
 void Election::yield_to_candidate(NodeId candidate, LogEnd candidate_log) {
-  if (early_deadline_ == kNever) return;
-  set_early_timer(stagger_cycle_us());
+  if (early_deadline_ != kNever) set_early_timer(stagger_cycle_us());
   const bool outranked = candidate_log > core_.log.end() || candidate < core_.self();
-  if (core_.role == Role::kPreCandidate && outranked) become_follower(core_.term(), 0);
+  if (core_.role != Role::kPreCandidate || !outranked) return;
+  core_.role = candidacy_ ? Role::kCandidate : Role::kFollower;
+  set_timer();
 }
 
 // --- campaigning -------------------------------------------------------------------------------
@@ -142,8 +157,8 @@ void Election::yield_to_candidate(NodeId candidate, LogEnd candidate_log) {
 void Election::pre_campaign() {
   core_.role = Role::kPreCandidate;
   core_.leader = 0;
-  votes_.clear();
-  count(core_.self(), Vote::kGranted);
+  pre_votes_.clear();
+  count(pre_votes_, core_.self(), Vote::kGranted);
   ask_for_votes(/*pre=*/true, /*transfer=*/false, core_.term() + 1);
 }
 
@@ -154,7 +169,7 @@ void Election::campaign(bool transfer) {
   core_.hard.vote = core_.self();
   core_.elections_started++;
   early_deadline_ = kNever;
-  votes_.clear();
+  candidacy_ = Candidacy{.transfer = transfer};
   set_timer();
   if (transfer) await_successor();
   ask_for_votes(/*pre=*/false, transfer, core_.term());
@@ -178,24 +193,24 @@ void Election::ask_for_votes(bool pre, bool transfer, Term term) {
   }
 }
 
-void Election::count(NodeId voter, Vote vote) {
-  if (core_.config().is_voter(voter)) votes_[voter] = vote;
+void Election::count(Votes& votes, NodeId voter, Vote vote) const {
+  if (core_.config().is_voter(voter)) votes[voter] = vote;
 }
 
-Tally Election::tally_now() const {
-  const HardState& durable = core_.disk.durable_state();
-  const bool own_vote_is_durable = durable.term == core_.term() && durable.vote == core_.self();
+Tally Election::tally_of(const Votes& votes) const {
   return tally(core_.config(), [&](NodeId voter) {
-    if (voter == core_.self() && core_.role == Role::kCandidate) {
-      return own_vote_is_durable ? Vote::kGranted : Vote::kUnknown;
-    }
-    const auto vote = votes_.find(voter);
-    return vote == votes_.end() ? Vote::kUnknown : vote->second;
+    const auto vote = votes.find(voter);
+    return vote == votes.end() ? Vote::kUnknown : vote->second;
   });
 }
 
 bool Election::won() const {
-  return core_.role == Role::kCandidate && tally_now() == Tally::kWon;
+  return core_.role != Role::kLeader && candidacy_ && may_campaign() &&
+         tally_of(candidacy_->votes) == Tally::kWon;
+}
+
+bool Election::is_taking_over_from(Term term) const {
+  return candidacy_ && candidacy_->transfer && term + 1 == core_.term() && core_.vote_is_syncing();
 }
 
 void Election::on_vote_reply(const Message& message, const VoteReply& reply) {
@@ -203,14 +218,15 @@ void Election::on_vote_reply(const Message& message, const VoteReply& reply) {
     const Term asked = core_.term() + 1;
     if (core_.role != Role::kPreCandidate) return;
     if (reply.granted && message.term != asked) return;
-  } else if (core_.role != Role::kCandidate || message.term != core_.term()) {
+  } else if (core_.role == Role::kLeader || !candidacy_ || message.term != core_.term()) {
     return;
   }
-  count(message.from, reply.granted ? Vote::kGranted : Vote::kRefused);
+  Votes& votes = reply.pre ? pre_votes_ : candidacy_->votes;
+  count(votes, message.from, reply.granted ? Vote::kGranted : Vote::kRefused);
 
-  const Tally result = tally_now();
-  if (result == Tally::kWon && core_.role == Role::kPreCandidate) {
-    if (core_.disk_stalled()) return;
+  const Tally result = tally_of(votes);
+  if (result == Tally::kWon && reply.pre) {
+    if (!may_campaign()) return;
     campaign(false);
   } else if (result == Tally::kLost) {
     become_follower(core_.term(), 0);
@@ -225,7 +241,7 @@ void Election::on_timeout_now(const Message& message) {
   const bool from_our_leader =
       core_.role == Role::kFollower && message.term == core_.term() && message.from == core_.leader;
   if (!from_our_leader) return;
-  if (core_.disk_stalled() || !may_campaign()) {
+  if (!may_campaign(Fitness::kSlow)) {
     core_.reply(message.from, VoteReply{.pre = true, .granted = false});
   } else {
     campaign(/*transfer=*/true);
@@ -239,6 +255,7 @@ void Election::refuse(const Message& message, const VoteRequest& request) {
 }
 
 void Election::on_vote_request(const Message& message, const VoteRequest& request) {
+  if (request.pre && core_.vote_is_syncing()) return;
   // A node that hears its leader neither votes nor takes over the candidate's term. Otherwise a
   // node with a bad link, or a removed one, could depose a leader that serves the others.
   const bool turned_down = has_recent_leader() && !request.transfer;

@@ -17,10 +17,19 @@
 // is one: the report may be false. For the rest of the election timeout it grants votes, and starts
 // early pre-votes: the voters take turns, in the order of their ids. The timer runs on meanwhile,
 // in case no early pre-vote succeeds.
+//
+// An election takes two consecutive syncs, the candidate's and the voter's, and either may be
+// longer than the election timeout. Three rules let such an election finish:
+//  - While a node syncs its vote, it neither starts a pre-vote nor answers one. A new term
+//  therefore
+//    begins only when a quorum has finished voting in the current one.
+//  - The timer restarts when the vote is durable, extended by the time that the sync took.
+//  - A candidate that times out and starts a pre-vote still counts the votes of its current term.
 #pragma once
 
 #include <algorithm>
 #include <map>
+#include <optional>
 
 #include "base/split_mix.h"
 #include "raft/core.h"
@@ -48,8 +57,10 @@ class Election {
   MonotonicUs deadline() const {
     return std::max(promised_until_, std::min(deadline_, early_deadline_));
   }
-  // The host allows this node to lead from now on. The only voter of a group campaigns at once.
-  void on_electable();
+  // The only voter of a group campaigns as soon as its fitness allows.
+  void on_fitness_changed();
+  // This node's vote, for itself or another node, has become durable.
+  void on_vote_durable();
 
   void on_vote_request(const Message& message, const VoteRequest& request);
   void on_vote_reply(const Message& message, const VoteReply& reply);
@@ -57,22 +68,36 @@ class Election {
 
   // True if a majority has voted for this candidate. Its own vote counts once it is durable.
   bool won() const;
+  // How long ago this candidate's vote requests were sent.
+  uint64_t voting_us() const { return core_.now - vote_durable_at_; }
+  // True while this node syncs its vote in an election that the leader of `term` has asked for.
+  bool is_taking_over_from(Term term) const;
   // True if a leader was heard recently. Then other candidates and their terms are refused.
   bool has_recent_leader() const;
 
  private:
-  bool may_campaign() const;
+  using Votes = std::map<NodeId, Vote>;  // of voters only
+  // This node's campaign in the current term.
+  struct Candidacy {
+    bool transfer = false;
+    Votes votes{};
+  };
+
+  // True if this node is a voter whose fitness is `worst` or better.
+  bool may_campaign(Fitness worst = Fitness::kImpaired) const;
+  bool lets_others_go_first() const;
   // True if this node is the only voter and that membership is committed, so that no other node can
   // lead.
   bool is_only_voter() const;
   void await_successor();
   void pre_campaign();
   void campaign(bool transfer);
-  void count(NodeId voter, Vote vote);
-  Tally tally_now() const;
+  void count(Votes& votes, NodeId voter, Vote vote) const;
+  Tally tally_of(const Votes& votes) const;
   void ask_for_votes(bool pre, bool transfer, Term term);
   void refuse(const Message& message, const VoteRequest& request);
-  void set_timer();
+  void set_timer() { set_timer(core_.options.election_timeout_us); }
+  void set_timer(uint64_t timeout_us);
   // After the leader is reported down, voters take turns to start pre-votes. stagger_us() is the
   // delay from one voter to the next, stagger_cycle_us() that until the same voter's next turn.
   uint64_t stagger_us() const;
@@ -83,7 +108,10 @@ class Election {
 
   Core& core_;
   SplitMix random_;
-  std::map<NodeId, Vote> votes_;  // of voters only
+  Votes pre_votes_;
+  std::optional<Candidacy> candidacy_;
+  MonotonicUs vote_durable_at_ = 0;
+  bool has_deferred_ = false;  // fitter nodes have had their chance since the last leader
   MonotonicUs last_contact_ = 0;
   MonotonicUs promised_until_;  // the leader's lease ends before this
   MonotonicUs deadline_ = 0;

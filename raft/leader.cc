@@ -21,10 +21,11 @@ bool reads_disk(const Progress& peer, const Log& log) {
 
 }  // namespace
 
-Leader::Leader(Core& core)
+Leader::Leader(Core& core, uint64_t voting_us)
     : core_(core),
       noop_index_(core.log.last_index() + 1),
       reads_(noop_index_),
+      first_replies_due_(core.now + std::min(voting_us, core.options.disk_stall_us)),
       lease_us_(core.options.lease_us),
       next_heartbeat_(core.now + core.options.heartbeat_us),
       transfer_(core) {
@@ -64,7 +65,7 @@ Progress& Leader::peer(NodeId id) {
 bool Leader::tick() {
   served_from_disk_.clear();
   if (core_.now >= quorum_deadline_ || core_.disk_stalled()) return false;
-  if (!transfer_.tick()) return false;
+  if (!transfer_.tick(peers_)) return false;
   if (core_.now >= next_heartbeat_) {
     next_heartbeat_ = core_.now + core_.options.heartbeat_us;
     send_heartbeats();
@@ -83,7 +84,7 @@ MonotonicUs Leader::compute_quorum_deadline() const {
   const MonotonicUs heard = majority_reached(core_.config(), [&](NodeId voter) {
     return voter == core_.self() ? core_.now : peer(voter).last_heard();
   });
-  return heard + core_.options.election_timeout_us;
+  return std::max(heard, first_replies_due_) + core_.options.election_timeout_us;
 }
 
 MonotonicUs Leader::next_deadline() const {

@@ -14,8 +14,8 @@ namespace raftkv::raft {
 
 class Leader {
  public:
-  // Appends the no-op that opens the term.
-  explicit Leader(Core& core);
+  // Appends the no-op that opens the term. `voting_us`: how long the votes took to arrive.
+  Leader(Core& core, uint64_t voting_us);
 
   // False if this node must step down. The reasons: no majority has replied for an election timeout
   // (check-quorum, thesis 6.2), our own disk hangs, or this node was removed and its transfer is
@@ -112,6 +112,8 @@ class Leader {
   Reads reads_;
   MonotonicUs round_started_at_ = 0;
   bool round_is_partial_ = false;  // the newest round has gone only to the read quorum
+  // Check-quorum allows the first replies as much additional time as the votes needed.
+  const MonotonicUs first_replies_due_;
   // Each tick needs this, but only a reply or a new membership changes it.
   MonotonicUs quorum_deadline_ = kNever;
   uint64_t lease_us_;  // Options::lease_us, or the least that a follower has promised in this term

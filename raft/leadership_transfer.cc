@@ -1,6 +1,7 @@
 #include "raft/leadership_transfer.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "base/check.h"
 
@@ -12,6 +13,8 @@ bool LeadershipTransfer::start(NodeId target, std::span<const Progress> peers) {
   if (!choose_target(target, peers)) return false;
   any_target_ = target == 0;
   deadline_ = core_.now + core_.options.election_timeout_us;
+  // The target finishes its current sync, then syncs the rest of the log, and then its vote.
+  last_deadline_ = core_.now + core_.options.timeout_with_syncs_us(3);
   advance(peers);
   return true;
 }
@@ -23,12 +26,15 @@ void LeadershipTransfer::start_after_removal(std::span<const Progress> peers) {
 }
 
 bool LeadershipTransfer::choose_target(NodeId wanted, std::span<const Progress> peers) {
+  const auto rank = [this](const Progress& peer) {
+    return std::pair(core_.rating_of(peer.id()), core_.log.last_index() - peer.match());
+  };
   const Progress* chosen = nullptr;
   for (const Progress& peer : peers) {
     if (!peer.active(core_.now, core_.options) || (wanted != 0 && peer.id() != wanted)) continue;
     if (!core_.config().stays_voter(peer.id())) continue;
     if (std::ranges::find(declined_, peer.id()) != declined_.end()) continue;
-    if (chosen == nullptr || peer.match() > chosen->match()) chosen = &peer;
+    if (chosen == nullptr || rank(peer) < rank(*chosen)) chosen = &peer;
   }
   target_ = chosen == nullptr ? 0 : chosen->id();
   timeout_now_sent_ = false;
@@ -40,6 +46,7 @@ void LeadershipTransfer::advance(std::span<const Progress> peers) {
   const auto peer = std::ranges::find(peers, target_, &Progress::id);
   RAFTKV_CHECK(peer != peers.end(), std::to_string(target_) + " is not a follower");
   if (peer->match() < core_.log.last_index()) return;
+  round_before_timeout_now_ = peer->sent_round();
   timeout_now_sent_ = true;
   lease_revoked_ = true;
   core_.send(target_, core_.term(), TimeoutNow{});
@@ -59,8 +66,22 @@ void LeadershipTransfer::on_declined(NodeId from, std::span<const Progress> peer
   deadline_ = leader_removed_ ? core_.now : kNever;
 }
 
-bool LeadershipTransfer::tick() {
+// If the leader resumed writes while the target syncs its vote, the target would depose the leader
+// and then lose the election, because its log would be shorter.
+bool LeadershipTransfer::target_needs_more_time(std::span<const Progress> peers) const {
+  const auto peer = std::ranges::find(peers, target_, &Progress::id);
+  if (peer == peers.end() || !peer->active(core_.now, core_.options)) return false;
+  // A target that answers later heartbeats as a follower has not received TimeoutNow.
+  if (timeout_now_sent_) return peer->answered_round() <= round_before_timeout_now_ + 1;
+  return peer->mode() != Progress::Mode::kSnapshot && core_.rating_of(target_) <= Fitness::kSlow;
+}
+
+bool LeadershipTransfer::tick(std::span<const Progress> peers) {
   if (core_.now < deadline_) return true;
+  if (core_.now < last_deadline_ && target_needs_more_time(peers)) {
+    deadline_ = std::min(core_.now + core_.options.heartbeat_us, last_deadline_);
+    return true;
+  }
   if (leader_removed_) return false;
   target_ = 0;
   deadline_ = kNever;

@@ -16,7 +16,7 @@ class LeadershipTransfer {
  public:
   explicit LeadershipTransfer(Core& core) : core_(core) {}
 
-  // Starts a transfer to `target`; if that is 0, to the active voter with the longest log. False if
+  // Starts a transfer to `target`; if that is 0, to the best active voter. False if
   // there is no such voter, or if a transfer to another node is in progress.
   bool start(NodeId target, std::span<const Progress> peers);
   // Starts the transfer of a leader that was removed from the voters. That leader steps down even
@@ -30,8 +30,8 @@ class LeadershipTransfer {
   // The target `from` has refused to campaign. Tries another voter if start() was called with
   // target 0, and otherwise ends the transfer.
   void on_declined(NodeId from, std::span<const Progress> peers);
-  // Abandons a transfer after an election timeout. False if the leader must step down.
-  [[nodiscard]] bool tick();
+  // Abandons a transfer that has timed out (Node::transfer). False if the leader must step down.
+  [[nodiscard]] bool tick(std::span<const Progress> peers);
 
   NodeId target() const { return target_; }  // 0: none is in progress
   MonotonicUs deadline() const { return deadline_; }
@@ -43,10 +43,13 @@ class LeadershipTransfer {
 
  private:
   bool choose_target(NodeId wanted, std::span<const Progress> peers);
+  bool target_needs_more_time(std::span<const Progress> peers) const;
 
   Core& core_;
   NodeId target_ = 0;
   MonotonicUs deadline_ = kNever;
+  MonotonicUs last_deadline_ = 0;  // deadline_ is never extended beyond this
+  uint64_t round_before_timeout_now_ = 0;
   uint64_t awaited_round_ = 0;
   bool timeout_now_sent_ = false;  // to target_
   bool any_target_ = false;        // start() got target 0, so any voter will do

@@ -101,7 +101,7 @@ void Node::Impl::update_role() {
     core.role = Role::kLeader;
     core.leader = core.self();
     core.leader_changes++;
-    leadership.emplace(core);
+    leadership.emplace(core, election.voting_us());
   }
   remote_reads.drop_if_leader_changed();
 }
@@ -201,6 +201,11 @@ void Node::Impl::on(const Message& message, Append& append) {
 }
 
 void Node::Impl::on(const Message& message, Heartbeat& heartbeat) {
+  // Tells the old leader to keep waiting for its successor. Round 0 confirms no read.
+  if (election.is_taking_over_from(message.term)) {
+    return core.send(message.from, message.term,
+                     HeartbeatReply{.round = 0, .last_index = core.log.last_index()});
+  }
   if (message.term < core.term()) return reject_stale_term(message);
   follow_sender(message);
   election.promise(heartbeat.lease_us);
@@ -365,19 +370,29 @@ void Node::snapshot_sent(NodeId to, Index index) {
 }
 
 void Node::persisted(const PersistToken& token) {
+  const bool was_syncing = impl_->core.vote_is_syncing();
   impl_->core.persisted(token);
+  if (was_syncing && !impl_->core.vote_is_syncing()) impl_->election.on_vote_durable();
   if (impl_->leadership) impl_->leadership->advance_commit();
   impl_->update_role();
+}
+
+void Node::probe_disk() {
+  impl_->core.probe_disk();
 }
 
 bool Node::transfer(NodeId target) {
   return impl_->leadership && impl_->leadership->transfer(target);
 }
 
-void Node::set_electable(bool electable) {
-  impl_->core.electable = electable;
-  if (electable) impl_->election.on_electable();
+void Node::set_fitness(Fitness fitness) {
+  if (std::exchange(impl_->core.host_fitness, fitness) == fitness) return;
+  impl_->election.on_fitness_changed();
   impl_->update_role();
+}
+
+void Node::set_ratings(std::map<NodeId, Fitness> ratings) {
+  impl_->core.ratings = std::move(ratings);
 }
 
 Ready Node::take_ready(bool with_apply) {
@@ -448,6 +463,9 @@ void Node::copy_status(Status& status) const {
             .snapshot_index = core.snapshot().index,
             .repairing = core.repairing(),
             .rolled_back = core.rolled_back,
+            .fitness = core.fitness(),
+            .synced_reply_timeout_us = core.synced_reply_timeout_us(),
+            .disk_wait_us = core.now - core.disk.busy_since().value_or(core.now),
             .awaits_successor = core.leader == 0 && core.now < core.successor_due,
             .elections_started = core.elections_started,
             .leader_changes = core.leader_changes,

@@ -14,10 +14,12 @@
 
 #include <cstdint>
 #include <expected>
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
 
+#include "raft/fitness.h"
 #include "raft/log_reader.h"
 #include "raft/ready.h"
 #include "raft/types.h"
@@ -69,13 +71,18 @@ struct Options {
   // The payload of the no-op with which this node opens its terms as leader. Opaque, may be null.
   Payload noop_payload;
 
-  // The initial value of set_electable().
-  bool electable = true;
+  // The initial value of set_fitness().
+  Fitness fitness = Fitness::kFit;
 
   // Where nobody can restore an old copy of a disk, as in tests, Status::rolled_back is a bug.
   bool aborts_if_rolled_back = true;
 
   uint64_t random_seed = 1;
+
+  // A bound for a round trip that waits for `syncs` consecutive syncs of the slowest usable disks.
+  uint64_t timeout_with_syncs_us(unsigned syncs) const {
+    return election_timeout_us + syncs * disk_stall_us;
+  }
 };
 
 // Where a term begins in the log. A list of these gives the term of each entry.
@@ -174,6 +181,12 @@ struct Status {
   // The log lacks entries that this node has acknowledged, so its disk went back in time. Its votes
   // may be lost too, so it ignores all messages from now on.
   bool rolled_back = false;
+  // The worse of what the host has set and what the core knows. Ratings are not included.
+  Fitness fitness = Fitness::kFit;
+  // The election timeout plus the latency of this node's last disk write: the time to allow for a
+  // reply that waits for a similar disk.
+  uint64_t synced_reply_timeout_us = 0;
+  uint64_t disk_wait_us = 0;  // for how long writes have been pending without a completion
   NodeId transfer_target = 0;
   // No leader is known, but the election that replaces the last one has just begun.
   bool awaits_successor = false;
@@ -274,14 +287,21 @@ class Node {
   // together, reporting the newest is enough. Reporting a token twice does no harm.
   void persisted(const PersistToken& token);
 
-  // Transfers leadership to the voter `target` (thesis 3.10); 0: to the voter with the most recent
-  // log. Proposals are refused until the attempt ends, at the latest after one election timeout.
+  // Asks for an empty, synced write, so that a slow or hung disk is noticed on an idle node. Does
+  // nothing if a write is in flight, or before the first term.
+  void probe_disk();
+
+  // Transfers leadership to the voter `target` (thesis 3.10); 0: to the best-rated voter, and among
+  // equals to the one with the most recent log. Proposals are refused until the attempt ends: after
+  // one election timeout, or after timeout_with_syncs_us(3) if the target is responsive but slow.
   // False if it is not possible now.
   bool transfer(NodeId target);
 
-  // True if this node may become leader. A host that still loads its state sets false, because it
-  // could not serve clients. The node still votes and follows. A leader stays leader.
-  void set_electable(bool electable);
+  // What the host knows about this node's fitness. A leader stays leader.
+  void set_fitness(Fitness fitness);
+  // The result of comparing the members, including this node; missing members count as fit. Ratings
+  // may be out of date, so they only rank the nodes, and exclude none.
+  void set_ratings(std::map<NodeId, Fitness> ratings);
 
   // --- outputs ------------------------------------------------------------------------------
 

@@ -44,6 +44,7 @@ struct DiskWrite {
   std::vector<Entry> entries;
   // To be sent when, and only when, this write and all writes before it are durable.
   std::vector<Message> send_after_sync;
+  bool is_probe = false;  // sync even if nothing has changed (Node::probe_disk)
 };
 
 // The reads numbered `first` to `last` (inclusive, see Node::read) may run once the state machine

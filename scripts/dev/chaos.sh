@@ -5,7 +5,7 @@
 #                    [--eviction] [--secure] [--backup] [--shards] [--no_witness] [--tsan] [--keep] [-- server flags]
 #
 #   --minutes M     minutes of load with faults; default 2
-#   --faults LIST   some of kill,pause,partition,slow,disk,members,clock,transfer,rolling; default all. disk
+#   --faults LIST   some of kill,pause,partition,slow,disk,slow_disk,members,clock,transfer,rolling; default all. disk
 #                   needs root
 #   --seed S        the same seed gives the same faults; default: a random one, which is printed
 #   --dir DIR       the folder for histories, logs and the report; default: a new one in the build folder

@@ -13,8 +13,8 @@ TESTS = pathlib.Path(__file__).resolve().parents[2] / "tests"
 SUITE = re.compile(r"^(?:TYPED_)?TEST(?:_[FP])?\(\s*(\w+)", re.MULTILINE)
 # What the tests in Python run, by their top folder.
 PROGRAMS = {
-    "integration": ["raftkv-server", "raftkv-server-next", "raftkv-cli", "rdb_tool", "chaos_clock", "chaos_proxy"],
-    "chaos": ["raftkv-server", "raftkv-cli", "raftkv-check", "chaos_client", "chaos_clock", "chaos_proxy", "chaos_redirect", "chaos_router"],
+    "integration": ["raftkv-server", "raftkv-server-next", "raftkv-cli", "rdb_tool", "chaos_clock", "chaos_disk", "chaos_proxy"],
+    "chaos": ["raftkv-server", "raftkv-cli", "raftkv-check", "chaos_client", "chaos_clock", "chaos_disk", "chaos_proxy", "chaos_redirect", "chaos_router"],
     "structure": ["raftkv-server"],
 }
 

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <array>
+#include <set>
 
 #include "base/plural.h"
 #include "server/health/rules.h"
@@ -56,16 +57,24 @@ struct Quorum {
   std::vector<const MemberStatus*> silent;  // learners, too
 };
 
+bool is_severe_slowness(const Finding& finding) {
+  return finding.severity >= Severity::kWarning &&
+         (finding.rule == Rule::kDiskSlow || finding.rule == Rule::kCpuSlow ||
+          finding.rule == Rule::kLinkSlow);
+}
+
 // How many nodes may be taken down, whichever they are. `found`: the findings about the members.
 size_t tolerable_failure_count(const ClusterStatus& cluster, const Quorum& quorum,
                                const std::vector<Finding>& found) {
   constexpr std::array kWaitFor = {Rule::kDiskHangs, Rule::kMainThread, Rule::kLoading,
                                    Rule::kRepairing, Rule::kBehind,     Rule::kLink};
+  std::set<uint64_t> slow;  // a quorum that depends on one of these would barely serve
   for (const Finding& finding : found) {
     if (finding.node != 0 && !is_voter_id(cluster, finding.node)) continue;
     if (std::ranges::find(kWaitFor, finding.rule) != kWaitFor.end()) return 0;
+    if (is_severe_slowness(finding)) slow.insert(finding.node);
   }
-  return quorum.writable - std::min(quorum.writable, quorum.majority());
+  return quorum.writable - std::min(quorum.writable, quorum.majority() + slow.size());
 }
 
 // "n3 has not responded for 12 s": the time is that of the member that was heard last.
@@ -218,6 +227,11 @@ std::optional<Finding> extract_no_leader_cause(const ClusterStatus& cluster, con
   auto at = std::ranges::find_if(found, of_voter(all_load ? Rule::kLoading : disk));
   if (at == found.end() && disk == Rule::kDiskFull) {
     at = std::ranges::find_if(found, of_voter(Rule::kLostData));
+  }
+  if (at == found.end()) {
+    at = std::ranges::find_if(found, [&cluster](const Finding& one) {
+      return is_severe_slowness(one) && is_voter_id(cluster, one.node);
+    });
   }
   if (at == found.end()) return std::nullopt;
   Finding cause = std::move(*at);

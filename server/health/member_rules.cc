@@ -6,6 +6,7 @@
 
 #include "base/plural.h"
 #include "server/command/info/info.h"
+#include "server/health/fitness_rating.h"
 #include "server/health/rules.h"
 
 namespace raftkv::server {
@@ -17,8 +18,6 @@ constexpr uint64_t kFragmentedBytesMin = uint64_t{64} << 20;
 constexpr uint64_t kLagEntriesMax = 100'000;
 // A follower that has lagged for longer than this is reported, even if it lacks only a few entries.
 constexpr uint64_t kBehindSecondsMax = 10;
-// A disk is reported as slow above this p99 fsync latency. A suitable disk needs a tenth of it.
-constexpr uint64_t kSlowSyncUs = 20'000;
 // Snapshots are reported as missing if the log exceeds both this multiple of snapshot_log_bytes, or
 // of the data if they are larger, and kLogBytesMin. A smaller excess is normal while the log is
 // kept for new members.
@@ -33,6 +32,12 @@ constexpr uint64_t kExpiryWarningSeconds = 14 * 86'400;
 // True if `value` exceeds 90 % of `limit`; a `limit` of 0 means none.
 bool is_near_limit(uint64_t value, uint64_t limit) {
   return limit != 0 && value > limit / 10 * 9;
+}
+
+// Returns 0 if the node has not reported the setting.
+uint64_t numeric_setting(const NodeReport& report, std::string_view name) {
+  const auto found = report.settings.find(name);
+  return found == report.settings.end() ? 0 : std::strtoull(found->second.c_str(), nullptr, 10);
 }
 
 std::string disk_contents_text(const NodeReport& report) {
@@ -71,12 +76,59 @@ void diagnose_disk(bool leads, const std::string& who, const NodeReport& report,
                                human_bytes(report.needed_bytes), disk_contents_text(report)),
                    advice_on_freeing_space(report)});
   }
-  if (report.sync_minute_p99_us > kSlowSyncUs) {
-    all.push_back({Severity::kNote, Rule::kDiskSlow, id,
-                   fmt::format("The disk on {} is slow: p99 fsync latency is {} ms.", who,
-                               report.sync_minute_p99_us / 1000),
-                   "Every write waits for an fsync on a quorum of nodes. On a dedicated SSD, an "
-                   "fsync takes a few milliseconds."});
+}
+
+// Slowness is a warning if it is severe, or if it affects clients because the node leads.
+void diagnose_speed(const ClusterStatus& cluster, const MemberStatus& member,
+                    std::vector<Finding>& all) {
+  const NodeReport& report = *member.report;
+  const NodeSpeed speed = report.speed.value_or(NodeSpeed());
+  const std::string who = node_name(member.id);
+  const std::optional<Resource> slowest = bottleneck(member, cluster);
+  const auto add = [&](Resource resource, Rule rule, bool severe, std::string what,
+                       std::string advice) {
+    const bool slows_clients = member.id == cluster.leader && slowest == resource;
+    if (slows_clients)
+      advice += " If leadership does not move by itself, run 'raftkv-cli transfer'.";
+    all.push_back({severe || slows_clients ? Severity::kWarning : Severity::kNote, rule, member.id,
+                   std::move(what), std::move(advice)});
+  };
+  const bool starved = speed.cpu_wait_percent >= kStarvedPercent;
+  if (starved) {
+    add(Resource::kCpu, Rule::kCpuSlow,
+        slowest == Resource::kCpu || speed.cpu_wait_percent >= 2 * kStarvedPercent,
+        fmt::format("{} is starved of CPU time: it waits to be scheduled {}% of the time.", who,
+                    speed.cpu_wait_percent),
+        "Check the node's CPU limit, other processes on its machine, and steal time.");
+  }
+  // Waits for a CPU also inflate the measured syncs and round trips.
+  const bool slow_syncs = speed.sync_us >= kSevereLatencyUs;
+  if (slow_syncs ||
+      (!starved && std::max(speed.sync_us, report.sync_minute_p99_us) > kSlowSyncUs)) {
+    const bool typical = speed.sync_us > kSlowSyncUs;
+    add(Resource::kDisk, Rule::kDiskSlow, slow_syncs,
+        fmt::format("The disk on {} is slow: {} fsync latency is {} ms.", who,
+                    typical ? "typical" : "p99",
+                    (typical ? speed.sync_us : report.sync_minute_p99_us) / 1000),
+        "Check the disk's load and IOPS limit (iostat -x). Every write and election waits for an "
+        "fsync on a quorum of nodes. On a dedicated SSD, an fsync takes a few milliseconds.");
+  }
+  const bool distant = speed.quorum_round_trip_us >= kSevereLatencyUs;
+  if (!starved && member.role != MemberRole::kLearner &&
+      (distant || slowest == Resource::kNetwork)) {
+    add(Resource::kNetwork, Rule::kLinkSlow,
+        distant &&
+            2 * speed.quorum_round_trip_us / 1000 >= numeric_setting(report, "election_timeout_ms"),
+        fmt::format("The network between {} and the other voters is slow: a round trip to a quorum "
+                    "takes {} ms.",
+                    who, speed.quorum_round_trip_us / 1000),
+        "Unless distance explains this, check the node's network for congestion and packet loss. "
+        "Keep election_timeout_ms at several times the round trip.");
+  }
+  if (report.link_flaps && !starved) {
+    add(Resource::kNetwork, Rule::kLink, true,
+        fmt::format("{} keeps losing contact with the leader.", who),
+        "Check the node's network for packet loss, a flapping link or an MTU mismatch.");
   }
 }
 
@@ -202,8 +254,7 @@ std::string member_lag_text(const MemberStatus& member) {
 }
 
 uint64_t clients_max(const NodeReport& report) {
-  const auto most = report.settings.find("maxclients");
-  return most == report.settings.end() ? 0 : std::strtoull(most->second.c_str(), nullptr, 10);
+  return numeric_setting(report, "maxclients");
 }
 
 Finding unwritable_disk_finding(uint64_t id, const NodeReport& report, bool leads) {
@@ -258,6 +309,7 @@ void diagnose_member(const ClusterStatus& cluster, const MemberStatus& member,
   if (!member.report) return;
   const NodeReport& report = *member.report;
   diagnose_disk(member.id == cluster.leader, who, report, member.id, all);
+  diagnose_speed(cluster, member, all);
   diagnose_snapshots(who, report, member.id, all);
   diagnose_process(who, report, member.id, all);
   diagnose_certificate(cluster.now_s, who, report, member.id, all);

@@ -110,7 +110,7 @@ HealthMonitor::HealthMonitor(Host& host, const ProcessStatus& process, std::stri
 
 void HealthMonitor::tick(uint64_t now_us) {
   update_members(now_us_ == 0 ? host_.node.started_monotonic_us() : now_us);
-  if (now_us_ == 0) leader_last_known_us_ = disk_progress_us_ = now_us;
+  if (now_us_ == 0) leader_last_known_us_ = now_us;
   const uint64_t elapsed_us = now_us_ == 0 ? 0 : now_us - now_us_;
   now_us_ = now_us;
   update_caught_up();
@@ -119,7 +119,6 @@ void HealthMonitor::tick(uint64_t now_us) {
   if (!again) own_ = build_own_report();
   update_followers();
   update_unreachable();
-  update_disk_wait();
   update_shard_links(elapsed_us);
   broadcast_report();
   if (again) return;
@@ -207,6 +206,8 @@ NodeReport HealthMonitor::build_own_report() {
   const DurationHistogram replies = process_.replies.since(replies_);
   report.median_us = replies.quantile(0.5);
   report.p99_us = replies.quantile(0.99);
+  report.speed = measure_speed(status);
+  report.link_flaps = link_flaps(status);
   report.sync_p99_us = sync_p99(disk.sync_histogram, syncs_);
   measured_us_ = now_us_;
   replies_ = process_.replies;
@@ -234,6 +235,8 @@ void HealthMonitor::update_followers() {
   const raft::Status status = host_.cluster.raft_status();
   own_.leader = status.leader;
   own_.rolled_back = status.rolled_back;
+  own_.fitness = status.fitness;
+  own_.disk_wait_us = status.disk_wait_us;
   own_.followers.clear();
   // Lists only followers that answer: a new leader does not know how long the others' logs are.
   for (const raft::PeerStatus& peer : status.peers) {
@@ -307,11 +310,45 @@ std::vector<ShardLink> HealthMonitor::measure_shard_links(ShardStatus shard) {
   return links;
 }
 
-void HealthMonitor::update_disk_wait() {
-  const raft::Status status = host_.cluster.raft_status();
-  const bool progressed = std::exchange(durable_index_, status.durable) != status.durable;
-  if (progressed || status.durable >= status.last) disk_progress_us_ = now_us_;
-  own_.disk_wait_us = now_us_ - disk_progress_us_;
+NodeSpeed HealthMonitor::measure_speed(const raft::Status& status) {
+  // Pings may queue behind this much client traffic, or behind a snapshot.
+  constexpr double kBusyNetworkKibPerSecond = 1024;
+  const Stats& stats = host_.node.stats();
+  speed_.add(
+      {.now_us = now_us_,
+       .syncs = process_.syncs,
+       .sync_us = process_.sync_us,
+       .cpu = process_.cpu,
+       .quorum_round_trip_us = quorum_round_trip_us(),
+       .network_is_busy = stats.input_kbps + stats.output_kbps >= kBusyNetworkKibPerSecond ||
+                          std::ranges::any_of(status.peers, &raft::PeerStatus::snapshotting)});
+  return speed_.speed();
+}
+
+// Returns 0 if this node needs no other voter, or reaches too few.
+uint64_t HealthMonitor::quorum_round_trip_us() const {
+  size_t voters = 0;
+  std::vector<uint64_t> round_trips_us = {0};
+  for (const Member& member : host_.cluster.members()) {
+    if (member.role == MemberRole::kLearner) continue;
+    ++voters;
+    const auto link = std::ranges::find(process_.links, member.id, &PeerLink::id);
+    if (link != process_.links.end() && link->connected && report_of(member.id) != nullptr)
+      round_trips_us.push_back(link->last_round_trip_us);
+  }
+  std::ranges::sort(round_trips_us);
+  return voters / 2 < round_trips_us.size() ? round_trips_us[voters / 2] : 0;
+}
+
+// Within one term, the leader changes only when a follower has timed out and then hears it again.
+bool HealthMonitor::link_flaps(const raft::Status& status) {
+  constexpr size_t kReconnectsMin = 3;
+  if (status.leader != 0) {
+    const auto [term, changes] = std::exchange(last_contact_, {status.term, status.leader_changes});
+    if (term == status.term && changes != status.leader_changes) reconnects_us_.push_back(now_us_);
+  }
+  std::erase_if(reconnects_us_, [this](uint64_t at_us) { return now_us_ - at_us > kHalfMinuteUs; });
+  return reconnects_us_.size() >= kReconnectsMin;
 }
 
 // For how long the leader's oldest write has waited to be applied. It may be a second more, because
@@ -462,6 +499,12 @@ MemberStatus HealthMonitor::member_status(const Member& member, const raft::Stat
   const auto link = std::ranges::find(links, member.id, &PeerLink::id);
   const bool connected = link != links.end() && link->connected;
   if (link != links.end()) result.last_error = link->last_error;
+  // On a slow link, even the fastest report may have been under way for a whole round trip.
+  if (connected && result.clock_us < 0) {
+    const auto transit_us =
+        static_cast<int64_t>(std::max(link->round_trip_us, link->last_round_trip_us));
+    result.clock_us = std::min<int64_t>(result.clock_us + transit_us, 0);
+  }
   result.answers = result.silent_us < (connected ? kSilentUs : kSilentIfDisconnectedUs);
   // What matters is whether the leader reaches the member: otherwise it replicates nothing.
   result.answers &= heard_by_leader;

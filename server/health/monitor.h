@@ -38,6 +38,7 @@ class HealthMonitor {
   // True if this node has reached the commit index that it saw when it learned of a leader. Only
   // then are its data worth reading. This stays true, because a follower always lags a little.
   bool caught_up() const { return caught_up_; }
+  bool needs_disk_probe() const { return speed_.needs_disk_probe() && !own_.disk_full; }
 
  private:
   struct ReceivedReport {
@@ -72,7 +73,9 @@ class HealthMonitor {
   void update_unreachable();
   void update_shard_links(uint64_t elapsed_us);
   std::vector<ShardLink> measure_shard_links(ShardStatus shard);
-  void update_disk_wait();
+  NodeSpeed measure_speed(const raft::Status& status);
+  uint64_t quorum_round_trip_us() const;
+  bool link_flaps(const raft::Status& status);
   uint64_t write_wait_us(const raft::Status& status);
   bool lacks_memory();
   bool drops_clients();
@@ -111,8 +114,10 @@ class HealthMonitor {
   // be applied, and then moves on to the newest entry.
   uint64_t awaited_index_ = 0;
   uint64_t awaited_since_us_ = 0;
-  uint64_t durable_index_ = 0;
-  uint64_t disk_progress_us_ = 0;  // when the disk last finished a write, or had none to do
+  SpeedMeter speed_;
+  // The last term in which a leader was known, and raft::Status::leader_changes at that time.
+  std::pair<raft::Term, uint64_t> last_contact_;
+  std::deque<uint64_t> reconnects_us_;  // when contact with that leader was regained
   RecentGrowth memory_errors_;
   RecentGrowth dropped_clients_;
 

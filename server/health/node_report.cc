@@ -1,5 +1,7 @@
 #include "server/health/node_report.h"
 
+#include <algorithm>
+
 #include "base/wire.h"
 #include "server/peer/tagged_fields.h"
 #include "server/replica/format/side_message.h"
@@ -47,6 +49,9 @@ enum NodeReportTag : uint8_t {
   kDropsClients,
   kDamagedSnapshot,
   kTransferError,
+  kNodeSpeed,
+  kFitness,
+  kLinkFlaps,
 };
 
 // Their tags follow kFirstNumberTag, in this order. Add new ones at the end.
@@ -127,6 +132,26 @@ std::vector<ShardLink> decode_shard_links(std::string_view bytes) {
                      .summary = decode_summary(in.text("summary"))});
   }
   return in.failed() ? std::vector<ShardLink>() : links;
+}
+
+std::string encode_speed(const NodeSpeed& speed) {
+  std::string bytes;
+  put_varint(bytes, speed.sync_us);
+  put_varint(bytes, speed.cpu_wait_percent);
+  put_varint(bytes, speed.quorum_round_trip_us);
+  put_byte(bytes, speed.cpu_is_busy ? 1 : 0);
+  put_byte(bytes, speed.network_is_busy ? 1 : 0);
+  return bytes;
+}
+
+std::optional<NodeSpeed> decode_speed(std::string_view bytes) {
+  WireReader in(bytes);
+  const NodeSpeed speed{.sync_us = in.varint("sync latency"),
+                        .cpu_wait_percent = in.varint("CPU wait"),
+                        .quorum_round_trip_us = in.varint("round trip"),
+                        .cpu_is_busy = in.byte("flag") != 0,
+                        .network_is_busy = in.byte("flag") != 0};
+  return in.failed() ? std::nullopt : std::optional(speed);
 }
 
 std::string encode_ids(const std::vector<uint64_t>& ids) {
@@ -215,6 +240,10 @@ std::string encode_node_report(const NodeReport& report) {
     put_field(message, kDamagedSnapshot, truncate_report_text(report.damaged_snapshot));
   if (!report.transfer_error.empty())
     put_field(message, kTransferError, truncate_report_text(report.transfer_error));
+  if (report.speed) put_field(message, kNodeSpeed, encode_speed(*report.speed));
+  if (report.fitness != raft::Fitness::kFit)
+    put_field(message, kFitness, static_cast<uint8_t>(report.fitness));
+  if (report.link_flaps) put_field(message, kLinkFlaps, uint8_t{1});
   uint8_t tag = kFirstNumberTag;
   for (const auto number : kReportNumbers) put_field(message, tag++, report.*number);
   return message;
@@ -247,6 +276,11 @@ std::optional<NodeReport> decode_node_report(std::string_view message) {
   report.proxy_lacks_secret = flag(kProxyLacksSecret);
   report.rolled_back = flag(kRolledBack);
   report.long_script = flag(kLongScript);
+  report.link_flaps = flag(kLinkFlaps);
+  if (uint8_t fitness = 0; fields->get(kFitness, fitness))
+    report.fitness = std::min(static_cast<raft::Fitness>(fitness), raft::Fitness::kUnfit);
+  if (std::string speed; fields->get(kNodeSpeed, kTextMax, speed))
+    report.speed = decode_speed(speed);
   std::string followers;
   fields->get(kFollowers, kFollowersBytesMax, followers);
   report.followers = decode_followers(followers);

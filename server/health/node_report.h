@@ -1,5 +1,5 @@
 // The status report that each member sends to the others twice a second, so that every node can
-// show the whole cluster. Only the choice of a preferred leader depends on them.
+// show the whole cluster. Only the choice of a leader depends on them.
 #pragma once
 
 #include <cstdint>
@@ -9,6 +9,8 @@
 #include <string_view>
 #include <vector>
 
+#include "raft/fitness.h"
+#include "server/health/speed_meter.h"
 #include "server/stats/shard_link.h"
 
 namespace raftkv::server {
@@ -92,6 +94,9 @@ struct NodeReport {
   std::optional<uint64_t> keys{};        // in all databases
   std::optional<uint64_t> errors{};      // error replies per second, without redirects
   std::vector<ShardLink> shard_links{};  // on the leader; its own shard comes first
+  std::optional<NodeSpeed> speed{};
+  raft::Fitness fitness = raft::Fitness::kFit;  // raft::Status::fitness
+  bool link_flaps = false;  // it has repeatedly lost and regained contact with the same leader
 
   friend bool operator==(const NodeReport&, const NodeReport&) = default;
 };

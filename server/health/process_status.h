@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "base/histogram.h"
+#include "server/health/speed_meter.h"
 #include "server/peer/peer_error.h"
 #include "server/stats/event_log.h"
 
@@ -16,8 +17,9 @@ namespace raftkv::server {
 struct PeerLink {
   uint64_t id = 0;
   bool connected = false;
-  uint64_t round_trip_us = 0;  // 0: not measured
-  PeerError last_error{};      // why it is not connected
+  uint64_t round_trip_us = 0;  // smoothed; 0: not measured
+  uint64_t last_round_trip_us = 0;
+  PeerError last_error{};  // why it is not connected
 };
 
 // The state of TLS on the ports for clients.
@@ -58,6 +60,7 @@ struct ProcessStatus {
   bool files_lost = false;         // files that a restart needs were deleted
   std::string damaged_snapshot{};  // SnapshotSurvey::damaged
   std::string transfer_error{};    // SnapshotService::transfer_error()
+  uint64_t syncs = 0;              // of the log
   uint64_t sync_us = 0;            // of all syncs of the log together
   uint64_t resident_bytes = 0;     // of the process
   uint64_t usable_bytes = 0;       // memory that it may take
@@ -69,6 +72,7 @@ struct ProcessStatus {
   PeerError proxy_error{};               // StandalonePort::proxy_error()
   std::string replica_problem{};         // ChangeFeed::problem()
   std::string reload_error{};            // why the last SIGHUP was refused; empty: it was not
+  CpuTimes cpu{};
   TlsStatus tls{};
   std::vector<PeerLink> links{};
   std::string data_dir{};  // an absolute path

@@ -17,6 +17,8 @@ constexpr uint64_t kPublishAckTimeoutUs = 1'000'000;
 // The longest wait for the snapshot at shutdown. Service managers kill a process that has not
 // exited after 15 to 30 seconds.
 constexpr uint64_t kSaveTimeoutUs = 10'000'000;
+// How much longer than two election timeouts a leadership transfer may take on slow disks.
+constexpr uint64_t kSlowTransferUs = 4'000'000;
 
 }  // namespace
 
@@ -70,7 +72,8 @@ void GracefulShutdown::begin_transfer() {
   phase_ = Phase::kTransferringLeadership;
   replica_->executor().stop_script(kStoppingError);
   if (auto& sentinel = client_ports_.sentinel()) sentinel->stop();
-  transfer_deadline_us_ = monotonic_clock_us() + 2 * config_.replica.raft.election_timeout_us;
+  transfer_deadline_us_ =
+      monotonic_clock_us() + 2 * config_.replica.raft.election_timeout_us + kSlowTransferUs;
   transferring_ = replica_->leadership().transfer(0);
 }
 

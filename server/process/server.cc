@@ -230,20 +230,30 @@ void Server::tick() {
     declared_settings_.report_differences();
     client_ports_.announce_ready();
   }
-  yield_to_preferred_leader(cluster, now_us);
+  review_leadership(cluster, now_us);
   status_.tick(host_);
   if (service_manager_.present()) service_manager_.show(cluster_findings().front().what);
   sample_rates(now_us);
 }
 
-void Server::yield_to_preferred_leader(const ClusterStatus& cluster, uint64_t now_us) {
-  const uint64_t id =
-      preferred_leader_.successor(cluster, config_.replica.raft.election_timeout_us, now_us);
+// Tells the Raft core which nodes are fit to lead, and hands over if another node should lead.
+void Server::review_leadership(const ClusterStatus& cluster, uint64_t now_us) {
+  const bool probes_disk = status_.monitor().needs_disk_probe();
+  replica_->consensus().with_core([&](SharedCore& core) {
+    core.node().set_ratings(rate_fitness(cluster));
+    if (probes_disk) core.node().probe_disk();
+  });
+  if (probes_disk) turns_.request_turn();
+  const auto [id, faster] = preferred_leader_.successor(
+      cluster, {config_.replica.raft.election_timeout_us, config_.slow_leader_transfer}, now_us);
   if (id == 0 || !peers_.transfer_leadership(id)) return;
   turns_.request_turn();
   events_.report(
-      Severity::kNote, "leadership",
-      fmt::format("Transferring leadership to n{}, which has a higher leader_priority.", id));
+      faster ? Severity::kWarning : Severity::kNote, "leadership",
+      faster
+          ? fmt::format("Transferring leadership to n{}, because this node's {} is much slower.",
+                        id, resource_name(*faster))
+          : fmt::format("Transferring leadership to n{}, which has a higher leader_priority.", id));
 }
 
 // Handles SIGHUP: reloads the settings and passwords. An error stays among the health findings

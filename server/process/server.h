@@ -95,7 +95,7 @@ class Server final : private NodeControl {
   Result<> start_replica();
   void log_start();
   void tick();
-  void yield_to_preferred_leader(const ClusterStatus& cluster, uint64_t now_us);
+  void review_leadership(const ClusterStatus& cluster, uint64_t now_us);
   void reload();
   void close_peer_ports();
   void close_handles();
@@ -113,6 +113,7 @@ class Server final : private NodeControl {
 
   // server_sampling.cc
   void sample_at_start();
+  void sample_cpu();
   void sample_process();
   void sample_rates(uint64_t now_us);
 

@@ -3,6 +3,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <fstream>
 #include <utility>
 
 #include "base/heap.h"
@@ -10,6 +11,7 @@
 #include "server/command/info/process_memory.h"
 #include "server/net/fd_limit.h"
 #include "server/net/loopback_name.h"
+#include "server/process/loop/system_clocks.h"
 #include "server/process/server.h"
 #include "server/settings/machine_memory.h"
 
@@ -28,8 +30,23 @@ void Server::sample_at_start() {
   }
 }
 
+void Server::sample_cpu() {
+  CpuTimes& cpu = process_.cpu;
+  cpu.running_us = read_clock_ns(CLOCK_PROCESS_CPUTIME_ID) / 1000;
+  if (standby_) cpu.overslept_us = standby_->overslept_us();
+  // The file describes the main thread. Some kernels do not have it.
+  std::ifstream scheduler("/proc/self/schedstat");
+  uint64_t running_ns = 0;
+  uint64_t runnable_ns = 0;
+  if (scheduler >> running_ns >> runnable_ns >> cpu.timeslices)
+    cpu.runnable_us = runnable_ns / 1000;
+}
+
 void Server::sample_process() {
-  process_.sync_us = storage_.writer().stats().sync_us;
+  sample_cpu();
+  const storage::LogWriterStats writer = storage_.writer().stats();
+  process_.syncs = writer.syncs;
+  process_.sync_us = writer.sync_us;
   process_.replies = client_ports_.listener().reply_times();
   process_.resident_bytes = resident_bytes();
   rlimit files{};
@@ -53,6 +70,7 @@ void Server::sample_process() {
     process_.links.push_back({.id = link.id,
                               .connected = link.connected,
                               .round_trip_us = link.round_trip_us,
+                              .last_round_trip_us = link.last_round_trip_us,
                               .last_error = std::move(link.last_error)});
   }
 }

@@ -353,7 +353,7 @@ bool AdminWait::over(Replica& replica) {
 bool AdminWait::outcome_timed_out(const Replica& replica) {
   const uint64_t now = replica.monotonic_us();
   if (outcome_deadline_us_ == 0)
-    outcome_deadline_us_ = now + 2 * replica.options().raft.election_timeout_us;
+    outcome_deadline_us_ = now + replica.options().raft.timeout_with_syncs_us(2);
   return now >= outcome_deadline_us_;
 }
 

@@ -254,7 +254,8 @@ void derive_options(Config& config) {
   replica.raft.aborts_if_rolled_back = false;  // see Enrollment::leave_if_rolled_back()
   replica.raft.random_seed = draw();
   replica.hash_seed = draw();
-  replica.commit_stall_us = std::max(replica.raft.disk_stall_us, replica.raft.election_timeout_us);
+  // An entry may have to wait for a follower's current sync before its own begins.
+  replica.commit_stall_us = replica.raft.timeout_with_syncs_us(2);
   if (replica.script_memory_bytes == 0) replica.script_memory_bytes = default_script_memory();
   if (replica.cluster_version_max == 0 ||
       replica.cluster_version_max > data::newest_cluster_version()) {

@@ -78,6 +78,7 @@ struct Config {
   std::string acl_file;             // empty: none
   size_t acl_log_length = 0;
   size_t leader_priority = 0;
+  bool slow_leader_transfer = true;
   std::string requirepass;  // a password in the settings file; empty: none
   TlsSettings tls;
   PeerTls peer_tls = PeerTls::kRequire;

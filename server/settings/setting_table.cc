@@ -394,6 +394,14 @@ constexpr SettingSpec kSettingSpecs[] = {
      .meaning = "This node's priority for becoming the leader. If a healthy voter has a higher "
                 "priority than the current leader, leadership is transferred to that voter. See "
                 "[zones](../operating/zones.md)."},
+    {.name = "slow_leader_transfer",
+     .kind = Kind::kSwitch,
+     .default_value = "true",
+     .change = Change::kAtOnce,
+     .field = FIELD(slow_leader_transfer),
+     .meaning = "Whether the leader transfers leadership when its CPU, disk or network has been "
+                "much slower than another voter's for about 10 seconds. See [slow "
+                "nodes](../operating/slow-nodes.md)."},
     {.name = "disk_stall_ms",
      .default_value = "2000",
      .unit = "ms",
@@ -401,7 +409,8 @@ constexpr SettingSpec kSettingSpecs[] = {
      .max = 600'000,
      .scale = 1000,
      .field = FIELD(replica.raft.disk_stall_us),
-     .meaning = "The leader steps down if a disk write stalls for this long."},
+     .meaning = "The leader steps down if a disk write stalls for this long. Elections and "
+                "leadership transfers tolerate any fsync latency below this value."},
     {.name = "main_thread_stall_ms",
      .default_value = "2000",
      .unit = "ms",

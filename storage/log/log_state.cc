@@ -181,7 +181,7 @@ void LogState::record_terms(const std::vector<raft::Entry>& entries) {
 }
 
 bool needs_sync(const raft::DiskWrite& persist, const raft::HardState& stored) {
-  if (!persist.entries.empty() || persist.compaction) return true;
+  if (!persist.entries.empty() || persist.compaction || persist.is_probe) return true;
   if (!persist.hard_state) return false;
   return persist.hard_state->term != stored.term || persist.hard_state->vote != stored.vote;
 }

@@ -60,8 +60,8 @@ class LogState {
 // It remembers where the log `lost` ended.
 LogExtent extent_after_discard(const LogExtent& lost, const raft::SnapshotMeta& base);
 
-// True if `persist` has entries, a compaction, or another term or vote than `stored`. A new commit
-// index alone is only a hint, and needs no sync.
+// True if `persist` is a probe, or has entries, a compaction, or another term or vote than
+// `stored`. A new commit index alone is only a hint, and needs no sync.
 bool needs_sync(const raft::DiskWrite& persist, const raft::HardState& stored);
 
 // Collects the result of recover(), entry by entry in order of index, and finds entries that

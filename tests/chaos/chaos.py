@@ -17,7 +17,7 @@ import traceback
 from tests.chaos.chaos_cluster import BUILD_DIR, CLI, CLIENT, CLOCK, SERVER, TIME_FACTOR, ChaosCluster, Proxy, Router, can_mount
 from tests.chaos.checks import ClockShifts, Problems, check_all, kind_of, longest_write_gap
 from tests.chaos.clients import Load
-from tests.chaos.faults import Arena, Clock, Disk, Kill, Partition, Pause, Rolling, Slow, Transfer
+from tests.chaos.faults import Arena, Clock, Disk, Kill, Partition, Pause, Rolling, Slow, SlowDisk, Transfer
 from tests.chaos.finale import compare_digests, compare_replicas, read_everything, run_checker, wait_progress
 from tests.chaos.members import Members
 from tests.chaos.monitor import Monitor
@@ -33,6 +33,7 @@ KINDS = {
     "partition": Partition,
     "slow": Slow,
     "disk": Disk,
+    "slow_disk": SlowDisk,
     "members": Members,
     "clock": Clock,
     "transfer": Transfer,

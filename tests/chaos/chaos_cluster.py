@@ -15,6 +15,7 @@ from tests.harness.wire import ConnectionLost, ErrorReply
 PROGRAMS = os.path.join(BUILD_DIR, "tests", "chaos")
 CLIENT = os.path.join(PROGRAMS, "chaos_client")
 CLOCK = os.path.join(PROGRAMS, "libchaos_clock.so")
+SLOW_DISK = os.path.join(PROGRAMS, "libchaos_disk.so")
 # Added to the environment of a client whose connections pass the proxy. AddressSanitizer would insist on being loaded first.
 REDIRECTED = {
     "LD_PRELOAD": os.path.join(PROGRAMS, "libchaos_redirect.so"),
@@ -142,6 +143,12 @@ def enter_namespace(descriptor):
         raise OSError(ctypes.get_errno(), "setns")
 
 
+def write_mapped_number(path, number):
+    """Writes to the existing file, because the server has mapped it."""
+    with open(path, "r+b" if os.path.exists(path) else "w+b") as file:
+        file.write(struct.pack("<q", number))
+
+
 class ChaosNode(Node):
     """A node with a clock and a disk of its own."""
 
@@ -150,6 +157,7 @@ class ChaosNode(Node):
         self.peer_address = None  # the address for the other nodes, according to the network
         self.namespace = None  # the path of its network namespace, if it has one
         self.clock_path = os.path.join(home, "clock")
+        self.sync_path = os.path.join(home, "sync-delay")
         self.disk = None  # where its small file system is mounted
         self.joins = False  # it was added to the running cluster
         self.removed = False  # it is not a member any more, or not yet
@@ -163,15 +171,16 @@ class ChaosNode(Node):
             command = [word for word in command if not word.startswith("--cluster=")] + ["--join"]
         if self.namespace is not None:
             command.append("--protected_mode=false")  # its clients come from another network namespace
-        if self.cluster.shifts_clocks:
-            command = ["/usr/bin/env", f"LD_PRELOAD={CLOCK}", f"CHAOS_CLOCK_FILE={self.clock_path}", *command]
-        return command
+        libraries = f"{SLOW_DISK}:{CLOCK}" if self.cluster.shifts_clocks else SLOW_DISK
+        environment = {**REDIRECTED, "LD_PRELOAD": libraries, "CHAOS_CLOCK_FILE": self.clock_path, "CHAOS_SYNC_FILE": self.sync_path}
+        return ["/usr/bin/env", *(f"{name}={value}" for name, value in environment.items()), *command]
 
     def start(self):
         # A process starts with the correct time. A node first learns the time from its wall clock, and no rule
         # holds for a machine that boots in the wrong year.
         os.makedirs(self.home, exist_ok=True)
         self.shift_clock(0)
+        self.delay_syncs(0)
         return super().start()
 
     def at_birth(self):
@@ -181,10 +190,10 @@ class ChaosNode(Node):
                 enter_namespace(namespace.fileno())
 
     def shift_clock(self, offset_us):
-        """Writes to the existing file, because the server has mapped it."""
-        mode = "r+b" if os.path.exists(self.clock_path) else "w+b"
-        with open(self.clock_path, mode) as file:
-            file.write(struct.pack("<q", offset_us))
+        write_mapped_number(self.clock_path, offset_us)
+
+    def delay_syncs(self, seconds):
+        write_mapped_number(self.sync_path, int(seconds * 1e6))
 
     @property
     def ballast(self):

@@ -316,6 +316,26 @@ class Disk(Fault):
         self.arena.bring_up(self.nodes)
 
 
+class SlowDisk(Fault):
+    """Each sync of some or all nodes takes long, but less than disk_stall_ms."""
+
+    HOLD_S = (3.0, 14.0)
+
+    @classmethod
+    def draw(cls, source):
+        return {"all": source.random() < 0.25, "targets": draw_targets(source, 3), "sync_s": source.choice([0.1, 0.45, 0.9, 1.8])}
+
+    def begin(self):
+        self.nodes = self.cluster.victims if self.parameters["all"] else self.arena.resolve(self.parameters["targets"])
+        self.arena.log(f"syncs of {self.arena.titles(self.nodes)} take {self.parameters['sync_s']} s")
+        for node in self.nodes:
+            node.delay_syncs(self.parameters["sync_s"])
+
+    def heal(self):
+        for node in self.nodes:
+            node.delay_syncs(0)
+
+
 class Clock(Fault):
     """The wall clock of some nodes jumps, and later jumps back."""
 

@@ -1,5 +1,6 @@
 #include "tests/sim/profile.h"
 
+#include <algorithm>
 #include <iterator>
 
 #include "base/shard/change_rule.h"
@@ -148,7 +149,7 @@ bool Profile::disturbs_clocks() const {
          pauses > 0 || clock_jumps > 0 || loss > 0 || reorder > 0 || slow_links > 0 ||
          slow_nodes > 0 || node.stops_in_turn > 0 || node.absences > 0 || node.wrong_at_start > 0 ||
          stuns > 0 || node.disk.slow_chance > 0 || changes > 0 || disk_full > 0 || disk_hangs > 0 ||
-         failed_syncs > 0 || upgrades > 0 || damage > 0 || false_down_reports > 0 ||
+         failed_syncs > 0 || liveness || upgrades > 0 || damage > 0 || false_down_reports > 0 ||
          clock_drift_ppm_max > 20'000;
 }
 
@@ -202,6 +203,22 @@ Profile Profile::of_seed(uint64_t seed) {
   draw_down_reports(seed, profile);
   draw_lease(seed, profile);
   profile.users = seed % 16 >= 14 && !profile.applications;
+  return profile;
+}
+
+// Unlike safety, liveness depends on reasonable clocks, and on limits that are not tiny.
+Profile Profile::with_liveness(uint64_t seed) {
+  Profile profile = of_seed(seed);
+  profile.liveness = true;
+  profile.duration_us /= 2;
+  profile.clock_drift_ppm_max = 10'000;
+  profile.delay_us_max = std::min<uint64_t>(profile.delay_us_max, 20'000);
+  const raft::Options defaults;
+  server::ReplicaOptions& options = profile.node.options;
+  options.raft.heartbeat_us = defaults.heartbeat_us;
+  options.raft.inflight_messages_max = defaults.inflight_messages_max;
+  options.raft.append_bytes_max = defaults.append_bytes_max;
+  options.commit_stall_us = options.raft.timeout_with_syncs_us(2);
   return profile;
 }
 

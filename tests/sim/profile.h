@@ -42,6 +42,7 @@ struct Profile {
   double restless = 0;    // chance, before each pipeline, that a writing client changes its node
   bool change_streams = false;  // further clients set rules, and read their streams
   bool only_cache = false;      // any key may be evicted, so the other workloads are left out
+  bool liveness = false;        // a phase with persistent faults follows (sim_cluster_liveness.cc)
   uint64_t duration_us = 8'000'000;
   std::optional<ApplicationProfile> applications;  // replaces the load of strings
 
@@ -125,6 +126,8 @@ struct Profile {
   static Profile of_seed(uint64_t seed);
   // The same world with change streams.
   static Profile with_changes(uint64_t seed);
+  // The same world with the liveness phase.
+  static Profile with_liveness(uint64_t seed);
 };
 
 }  // namespace raftkv::sim

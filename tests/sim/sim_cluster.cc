@@ -253,7 +253,7 @@ void SimCluster::route(raft::Message message) {
   if (copies > 1) ++totals_.duplicated;
   for (int i = 0; i < copies; ++i) {
     uint64_t delay = random.between(20, profile_.delay_us_max);
-    if (faults_on_) delay += link_delay_us_[{message.from, message.to}];
+    if (faults_on_ || faults_persist_) delay += link_delay_us_[{message.from, message.to}];
     if (faults_on_ && profile_.leader_delay_us != 0 && is_leader(message.to)) {
       delay += profile_.leader_delay_us;
     }
@@ -441,7 +441,8 @@ void SimCluster::play() {
   }
   if (!failure_.empty()) return;
   heal();
-  check_progress();
+  if (profile_.liveness) check_liveness();
+  if (failure_.empty()) check_progress();
 }
 
 std::string SimCluster::run() {

@@ -97,6 +97,9 @@ class SimCluster {
     uint64_t stopped_commands = 0;  // at a check point of the memory ceiling
     uint64_t full_disks = 0;
     uint64_t disk_hangs = 0;
+    uint64_t slow_disks = 0;  // these three persist during the liveness phase
+    uint64_t slow_links = 0;
+    uint64_t starved_nodes = 0;
     uint64_t failed_syncs = 0;
     uint64_t flipped_bits = 0;   // on disks
     uint64_t damaged_files = 0;  // damaged snapshots that a starting node found
@@ -186,6 +189,18 @@ class SimCluster {
   void end_too_old(SimNode& node);
   std::string check_new_command() const;
 
+  // --- sim_cluster_liveness.cc
+  void check_liveness();
+  void slow_down(SimNode& node, uint64_t common_sync_us);
+  void starve(SimNode& node, uint64_t pause_us);
+  bool run_until(const std::function<bool()>& done, const char* what);
+  bool await_service(const char* what);
+  bool is_stable();
+  bool check_transfer();
+  bool check_failover();
+  bool check_damaged_snapshot();
+  std::vector<raft::NodeId> running_voters() const;
+
   // --- sim_cluster_faults.cc
   void fault_tick();
   void fault_of(SimNode& node);
@@ -247,7 +262,10 @@ class SimCluster {
   std::set<uint64_t> side_;    // the leader that was cut off last, and the nodes cut off with it
   std::map<std::pair<uint64_t, uint64_t>, uint64_t> link_delay_us_;
   bool faults_on_ = true;
-  raft::MembershipAt members_;     // the newest committed one that any node knows
+  bool faults_persist_ = false;  // the liveness phase is in progress
+  uint64_t served_since_us_ =
+      0;                        // when the newest successful write and read of that phase were sent
+  raft::MembershipAt members_;  // the newest committed one that any node knows
   std::set<uint64_t> were_added_;  // nodes that are or were members
   std::set<uint64_t> retired_;     // removed nodes
   std::set<uint64_t> lost_;        // nodes whose disk is gone

@@ -91,7 +91,7 @@ void SimCluster::report_down(const SimNode& node) {
   for (auto& other : nodes_) {
     if (other.get() == &node || !random.chance(profile_.down_reports)) continue;
     world_.after(random.below(kDownReportUsMax), [this, to = other.get(), id = node.id()] {
-      if (!faults_on_ || !to->up()) return;
+      if (!(faults_on_ || faults_persist_) || !to->up()) return;
       ++totals_.down_reports;
       trace_.say("node {} gets the report that node {} is down", to->id(), id);
       to->peer_down(id);

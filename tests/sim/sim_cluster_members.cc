@@ -31,7 +31,7 @@ void SimCluster::carry_part(std::shared_ptr<SnapshotTransfer> transfer, uint64_t
                             uint64_t life) {
   Random& random = world_.random();
   uint64_t delay = random.between(20, 2 * profile_.delay_us_max);
-  if (faults_on_) delay += link_delay_us_[{transfer->from, transfer->to}];
+  if (faults_on_ || faults_persist_) delay += link_delay_us_[{transfer->from, transfer->to}];
   const bool lost = faults_on_ && random.chance(profile_.lost_files);
   if (faults_on_ && parts == 1 && random.chance(profile_.flipped_files)) {
     ++totals_.flipped_files;

@@ -176,6 +176,11 @@ class SimNode final : public server::ReplicaPorts {
   // While its disk is full nothing becomes durable, and snapshots fail.
   void set_disk_full(bool full) { disk_.set_disk_full(full); }
   bool disk_full() const { return disk_.disk_full(); }
+  // Each further sync takes this long.
+  void set_sync_us(uint64_t us) {
+    profile_.disk.sync_us_min = profile_.disk.sync_us_max = us;
+    profile_.disk.slow_chance = 0;
+  }
   // Syncs that begin within this time end after it.
   void hang_disk(uint64_t us) { hung_until_us_ = world_.now_us() + us; }
   // The next sync fails, which ends the process.
@@ -185,6 +190,8 @@ class SimNode final : public server::ReplicaPorts {
   // Flips a bit on the disk of a crashed node, in its log or its newest snapshot. False if there is
   // nothing to damage.
   bool damage_disk();
+  // Flips a bit in the newest snapshot of a running node, which must not restart afterwards.
+  bool damage_snapshot();
   // Whether the node has all data that it ever had: nothing was damaged, or all is repaired.
   bool sound() const { return !damaged_; }
   // The end of the log that the node had acknowledged, even if it has lost a part of that since.

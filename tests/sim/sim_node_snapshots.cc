@@ -125,6 +125,10 @@ bool SimNode::damage_disk() {
   return true;
 }
 
+bool SimNode::damage_snapshot() {
+  return snapshots_.damage(id_of(replica_->dataset().snapshots().newest()), 0, 0);
+}
+
 // --- to the disk -------------------------------------------------------------------------------
 
 void SimNode::write_snapshots() {
@@ -156,6 +160,14 @@ void SimNode::send_snapshot(raft::NodeId to, const raft::SnapshotMeta& meta) {
     if (life != life_ || !up()) return;
     const auto file = snapshots_.open(id_of(meta));
     if (!file) return done(0);
+    if (!storage::is_undamaged(**file)) {
+      (void)snapshots_.remove(id_of(meta));
+      enqueue([this, meta] {
+        server::SnapshotManager& manager = replica_->dataset().snapshots();
+        if (manager.newest() == meta) manager.on_newest_file_missing();
+      });
+      return done(0);
+    }
     std::string bytes((*file)->size(), '\0');
     if (!(*file)->read_at(0, bytes.data(), bytes.size())) return done(0);
     trace_.say("node {} sends node {} its snapshot at {}, {} bytes", id_, to, meta.index,

@@ -53,6 +53,7 @@ constexpr Count kMessages[] = {
     {&Totals::duplicated, "duplicated"},
     {&Totals::reordered, "out of order"},
     {&Totals::late, "late by election timeouts"},
+    {&Totals::slow_links, "nodes with persistently slow links"},
     {&Totals::cut_off, "behind a partition"},
     {&Totals::partitions, "partitions"},
     {&Totals::one_way, "one-way"},
@@ -66,6 +67,7 @@ constexpr Count kMessages[] = {
 constexpr Count kProcesses[] = {
     {&Totals::crashes, "crashes"},
     {&Totals::crashes_at_write, "at a write"},
+    {&Totals::starved_nodes, "starved of CPU time"},
     {&Totals::down_reports, "reports that a peer is down"},
     {&Totals::false_down_reports, "running leaders reported down"},
     {&Totals::pauses, "pauses"},
@@ -74,6 +76,7 @@ constexpr Count kProcesses[] = {
 };
 constexpr Count kDisks[] = {
     {&Totals::full_disks, "full disks"},
+    {&Totals::slow_disks, "persistently slow"},
     {&Totals::disk_hangs, "hung disks"},
     {&Totals::failed_syncs, "failed syncs"},
     {&Totals::flipped_bits, "flipped bits"},

@@ -161,6 +161,7 @@ Result<> Link::pong(std::string_view payload) {
   ping_number_ = 0;
   registry_.on_pong(welcome_);
   const uint64_t sample_us = std::max<uint64_t>(1, (uv_hrtime() - ping_sent_ns_) / 1000);
+  last_round_trip_us_ = sample_us;
   // Smoothed as TCP does it: one eighth of each new sample.
   round_trip_us_ = round_trip_us_ == 0 ? sample_us : (7 * round_trip_us_ + sample_us) / 8;
   return {};

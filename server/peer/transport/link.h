@@ -67,6 +67,7 @@ class Link final : public FrameStream::Owner {
   uint64_t queued_bytes() const { return connected() ? stream_->unsent_bytes() : 0; }
   uint64_t dropped_messages() const { return dropped_messages_; }
   uint64_t round_trip_us() const { return round_trip_us_; }
+  uint64_t last_round_trip_us() const { return last_round_trip_us_; }
   // None while it is connected, and before the first attempt has ended.
   const PeerError& last_error() const { return last_error_; }
   // Returns the hello with which the peer answered the handshake; null unless the link is
@@ -129,6 +130,7 @@ class Link final : public FrameStream::Owner {
 
   uint64_t dropped_messages_ = 0;
   uint64_t round_trip_us_ = 0;
+  uint64_t last_round_trip_us_ = 0;
   PeerError last_error_;
   LogThrottle failures_;
   LogThrottle drop_log_throttle_;

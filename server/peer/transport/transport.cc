@@ -215,6 +215,7 @@ std::vector<PeerLinkStatus> PeerTransport::Impl::status() const {
                           .queued_bytes = link.queued_bytes(),
                           .dropped_messages = link.dropped_messages(),
                           .round_trip_us = link.round_trip_us(),
+                          .last_round_trip_us = link.last_round_trip_us(),
                           .last_error = link.last_error(),
                           .member = contact.state == PeerState::kMember,
                           .awaited = registry_.awaits(id),

@@ -38,10 +38,11 @@ struct PeerLinkStatus {
   uint64_t queued_bytes = 0;  // not yet taken by the kernel
   uint64_t dropped_messages = 0;
   uint64_t round_trip_us = 0;  // smoothed, 0 if not measured
-  PeerError last_error;        // why the link is down, none while it is up
-  bool member = true;          // false: it leaves, or is not known as a member yet
-  bool awaited = false;        // the cluster can't be founded before this node has answered
-  uint64_t age_ms = 0;         // of our link, while it is connected
+  uint64_t last_round_trip_us = 0;
+  PeerError last_error;  // why the link is down, none while it is up
+  bool member = true;    // false: it leaves, or is not known as a member yet
+  bool awaited = false;  // the cluster can't be founded before this node has answered
+  uint64_t age_ms = 0;   // of our link, while it is connected
   std::optional<uint64_t> inbound_age_ms{};  // of its link to us, if there is one
 };
 

@@ -49,7 +49,7 @@ void Standby::run() {
   }
 }
 
-bool Standby::wait_for_work() const {
+bool Standby::wait_for_work() {
   const uint64_t now = options_.now_us();
   const uint64_t deadline = deadline_us_;
   if (deadline <= now) return true;
@@ -59,10 +59,15 @@ bool Standby::wait_for_work() const {
 
 // Waits up to `us`, until stopped, or until the descriptor `or_readable` is readable. True if it
 // is.
-bool Standby::sleep(uint64_t us, int or_readable) const {
+bool Standby::sleep(uint64_t us, int or_readable) {
+  constexpr uint64_t kSchedulingJitterUs = 10'000;
+  const uint64_t due_us = options_.now_us() + us;
   pollfd watched[] = {{or_readable, POLLIN, 0}, {stop_descriptor_, POLLIN, 0}};
   // Rounded up, because a turn before the deadline would find nothing to do.
-  return poll(watched, 2, static_cast<int>((us + 999) / 1000)) > 0 && watched[0].revents != 0;
+  const int ready = poll(watched, 2, static_cast<int>((us + 999) / 1000));
+  if (const uint64_t now_us = options_.now_us(); now_us > due_us + kSchedulingJitterUs)
+    overslept_us_ += now_us - due_us;
+  return ready > 0 && watched[0].revents != 0;
 }
 
 void Standby::take_turn(uint64_t main_turns) {

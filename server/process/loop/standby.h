@@ -38,11 +38,14 @@ class Standby {
     deadline_us_.store(deadline_us, std::memory_order_relaxed);
     main_turns_.fetch_add(1, std::memory_order_relaxed);
   }
+  // The total time by which the thread has woken far too late. The thread runs no commands, so this
+  // shows a lack of CPU time regardless of what clients do. Any thread.
+  uint64_t overslept_us() const { return overslept_us_; }
 
  private:
   void run();
-  bool wait_for_work() const;
-  bool sleep(uint64_t us, int or_readable = -1) const;
+  bool wait_for_work();
+  bool sleep(uint64_t us, int or_readable = -1);
   void take_turn(uint64_t main_turns);
 
   PeerLoop& loop_;
@@ -50,6 +53,7 @@ class Standby {
   clockid_t main_cpu_clock_{};
   std::atomic<uint64_t> main_turns_ = 0;
   std::atomic<uint64_t> deadline_us_ = UINT64_MAX;
+  std::atomic<uint64_t> overslept_us_ = 0;
   std::atomic<bool> stopping_ = false;
   int stop_descriptor_;  // readable once stopping_ is set
   std::thread thread_;

@@ -4,7 +4,8 @@
 //
 // A node is behind while an entry has been committed for more than
 // ReplicaOptions::replay_lag_us_max and is not applied. It then tells its leader. Writes wait while
-// a quorum of the voters is behind. One slow node delays nobody, and is not elected.
+// a quorum of the voters is behind. One slow node delays nobody, and is elected only as a last
+// resort.
 #pragma once
 
 #include <map>

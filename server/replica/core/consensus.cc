@@ -172,8 +172,8 @@ bool Consensus::transfer(raft::NodeId target) {
   return with_core([&](SharedCore& core) { return core.node().transfer(target); });
 }
 
-void Consensus::set_electable(bool electable) {
-  with_core([&](SharedCore& core) { core.set_electable(electable); });
+void Consensus::set_dataset_fitness(raft::Fitness fitness) {
+  with_core([&](SharedCore& core) { core.set_dataset_fitness(fitness); });
 }
 
 void Consensus::compact(raft::Index index, raft::Index first_index) {

@@ -124,7 +124,7 @@ class Consensus {
   // The messages are sent and the disk write is submitted already: see SharedCore::take_ready().
   raft::Ready take_ready(bool with_apply = true);
   bool transfer(raft::NodeId target);
-  void set_electable(bool electable);
+  void set_dataset_fitness(raft::Fitness fitness);
   void compact(raft::Index index, raft::Index first_index);
   bool restore(const raft::SnapshotMeta& meta);
   void snapshot_sent(raft::NodeId to, raft::Index index);

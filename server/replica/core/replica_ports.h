@@ -24,8 +24,8 @@ class ReplicaPorts {
  public:
   virtual ~ReplicaPorts() = default;
   // Guards the Raft core (shared_core.h) and the connections to the peers. send() and persist() are
-  // called under it, and disk_full() and now_monotonic_us() may be; the standby thread calls these
-  // four, too. All other functions are called by the main thread, without the lock.
+  // called under it, and disk_full(), files_lost() and now_monotonic_us() may be; other threads
+  // call these five, too. All other functions are called by the main thread, without the lock.
   virtual Mutex& consensus_lock() const { return consensus_lock_; }
   virtual void send(raft::Message message) = 0;
   // Submits the write to the log writer. When it is durable, the host calls

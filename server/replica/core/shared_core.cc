@@ -10,9 +10,9 @@
 namespace raftkv::server {
 namespace {
 
-raft::Options core_options(const ReplicaOptions& options, bool electable) {
+raft::Options core_options(const ReplicaOptions& options, raft::Fitness fitness) {
   raft::Options core = options.raft;
-  core.electable = electable;
+  core.fitness = fitness;
   core.lease_us = options.read_mode == ReadMode::kLease ? options.lease_us : 0;
   core.noop_payload = std::make_shared<const std::string>(
       LeaderNoopPayload{.hash_seed = options.hash_seed,
@@ -29,12 +29,13 @@ SharedCore::SharedCore(const ReplicaOptions& options, const raft::RecoveredState
                        const raft::LogReader& reader, ReplicaPorts& ports)
     : options_(options),
       ports_(ports),
-      electable_(recovered.snapshot.index == 0),
-      node_(core_options(options, electable_), recovered, reader, ports.now_monotonic_us()) {}
+      dataset_fitness_(recovered.snapshot.index == 0 ? raft::Fitness::kFit : raft::Fitness::kUnfit),
+      node_(core_options(options, dataset_fitness_), recovered, reader, ports.now_monotonic_us()) {}
 
 void SharedCore::tick() {
   monotonic_us_ = std::max(monotonic_us_, ports_.now_monotonic_us());
   ticked_us_.store(monotonic_us_, std::memory_order_relaxed);
+  node_.set_fitness(fitness());
   node_.tick(monotonic_us_);
   advance_clock();
 }
@@ -46,14 +47,6 @@ void SharedCore::step(raft::Message message) {
   tick();
   if (auto* side = std::get_if<raft::SideMessage>(&message.body)) {
     return queue_side_message(message.from, std::move(side->bytes));
-  }
-  // A node whose disk is full declines a leadership transfer, because it can't persist its own
-  // vote. Its campaign would only depose the current leader, and no client could read any more.
-  if (std::holds_alternative<raft::TimeoutNow>(message.body) && ports_.disk_full()) {
-    return send({.from = message.to,
-                 .to = message.from,
-                 .term = message.term,
-                 .body = raft::VoteReply{.pre = true, .granted = false}});
   }
   const auto [from, term, time_us] = std::tuple(message.from, message.term, message.time_us);
   const uint64_t floor_us = node_.last_time_us();
@@ -111,24 +104,26 @@ void SharedCore::send(raft::Message message) {
   const auto leads = [&] {
     return node_.is_leader() || std::holds_alternative<raft::Heartbeat>(message.body);
   };
-  if (main_thread_hangs() && leads() && node_.status().transfer_target == 0) return;
+  const auto transfers = [this] {
+    return node_.status().transfer_target != 0 && monotonic_us_ < absence_->transfer_deadline_us;
+  };
+  if (main_thread_hangs() && leads() && !transfers()) return;
   if (clock_.known()) message.time_us = clock_.now_us();
   ports_.send(std::move(message));
 }
 
 SharedCore::Inbox SharedCore::visit() {
-  const std::optional<MainThreadAbsence> ended = std::exchange(absence_, std::nullopt);
-  if (ended && ended->bars_election) update_core_electable();
+  if (std::exchange(absence_, std::nullopt)) node_.set_fitness(fitness());
   return std::exchange(inbox_, {});
 }
 
-void SharedCore::set_electable(bool electable) {
-  electable_ = electable;
-  update_core_electable();
-}
-
-void SharedCore::update_core_electable() {
-  node_.set_electable(electable_ && !(absence_ && absence_->bars_election));
+raft::Fitness SharedCore::fitness() const {
+  using enum raft::Fitness;
+  const bool disk_full = ports_.disk_full();
+  if (main_thread_hangs() || (disk_full && ports_.files_lost())) return kUnfit;
+  // Short absences of the main thread are frequent under load, and must not delay a failover.
+  const bool blocked = away_us() >= options_.raft.election_timeout_us / 2;
+  return std::max(dataset_fitness_, disk_full || blocked ? kImpaired : kFit);
 }
 
 bool SharedCore::has_ready(bool with_apply) const {
@@ -183,12 +178,9 @@ void SharedCore::detect_main_thread_hang(uint64_t main_cpu_us) {
   if (!absence_->hangs && (now - absence_->ran_at_us >= options_.main_stall_us ||
                            busy_us() >= 2 * options_.main_busy_us)) {
     absence_->hangs = true;
+    absence_->transfer_deadline_us = now + options_.raft.election_timeout_us;
     node_.transfer(0);
   }
-  // Only a long absence of the main thread makes this node unelectable. Short ones are frequent
-  // under load: busy followers would decline transfers, and might never replace a dead leader.
-  const bool is_long = absence_->hangs || away_us() >= options_.raft.election_timeout_us / 2;
-  if (is_long && !std::exchange(absence_->bars_election, true)) update_core_electable();
 }
 
 }  // namespace raftkv::server

@@ -76,7 +76,10 @@ class SharedCore {
   }
   // Takes the core back from the standby thread, and returns the input queued for the main thread.
   Inbox visit();
-  void set_electable(bool electable);
+  void set_dataset_fitness(raft::Fitness fitness) {
+    dataset_fitness_ = fitness;
+    node_.set_fitness(this->fitness());
+  }
   // As in raft::Node, but the messages are sent and the disk write is submitted here, under the
   // lock, because they must stay in order with those of the standby. The result includes the grants
   // and snapshot requests of the standby's turns.
@@ -102,8 +105,8 @@ class SharedCore {
     raft::MonotonicUs since_us = 0;
     uint64_t cpu_us = 0;
     raft::MonotonicUs ran_at_us = 0;  // when cpu_us last changed
-    bool bars_election = false;
     bool hangs = false;
+    raft::MonotonicUs transfer_deadline_us = 0;  // set when the hang is detected
   };
 
   void advance_clock() { clock_.advance(monotonic_us_, node_.last_time_us()); }
@@ -112,11 +115,11 @@ class SharedCore {
   void send(raft::Message message);
   void detect_main_thread_hang(uint64_t main_cpu_us);
   uint64_t busy_us() const;
-  void update_core_electable();
+  raft::Fitness fitness() const;
 
   const ReplicaOptions& options_;
   ReplicaPorts& ports_;
-  bool electable_;  // as the main thread has set it
+  raft::Fitness dataset_fitness_;  // as the main thread has set it
   raft::Node node_;
   LogClock clock_;
   raft::Term clock_synced_term_ = 0;  // the term of the last leader that set the clock

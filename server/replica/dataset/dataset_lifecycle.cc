@@ -22,7 +22,7 @@ DatasetLifecycle::DatasetLifecycle(Consensus& consensus, StateMachine& state,
 
 void DatasetLifecycle::mark_diverged(const DigestDifference& difference) {
   diverged_ = true;
-  update_electable();
+  update_fitness();
   snapshots_.abandon();
   if (consensus_.is_leader()) consensus_.transfer(0);
   consensus_.ports().on_divergence(difference);
@@ -37,15 +37,18 @@ void DatasetLifecycle::load(LoadedState state) {
   state_.restore(std::move(state));
   loading_snapshot_index_ = 0;
   load_is_due_ = false;
-  update_electable();
+  update_fitness();
 }
 
 void DatasetLifecycle::set_behind(bool behind) {
-  if (std::exchange(behind_, behind) != behind) update_electable();
+  if (std::exchange(behind_, behind) != behind) update_fitness();
 }
 
-void DatasetLifecycle::update_electable() {
-  consensus_.set_electable(!awaits_snapshot() && !diverged_ && !behind_);
+void DatasetLifecycle::update_fitness() {
+  using enum raft::Fitness;
+  consensus_.set_dataset_fitness(awaits_snapshot() || diverged_ ? kUnfit
+                                 : behind_                      ? kImpaired
+                                                                : kFit);
 }
 
 bool DatasetLifecycle::wants_snapshot(const raft::SnapshotMeta& meta) const {
@@ -57,7 +60,7 @@ void DatasetLifecycle::install(const raft::SnapshotMeta& meta) {
   snapshots_.restored(consensus_, meta, consensus_.ports().now_wall_us());
   loading_snapshot_index_ = meta.index;
   load_is_due_ = true;
-  update_electable();
+  update_fitness();
 }
 
 void DatasetLifecycle::on_garbage_freed() {

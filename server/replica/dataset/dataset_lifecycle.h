@@ -96,7 +96,7 @@ class DatasetLifecycle {
   void snapshot_sent(raft::NodeId to, raft::Index index);
 
  private:
-  void update_electable();
+  void update_fitness();
 
   Consensus& consensus_;
   StateMachine& state_;

@@ -18,12 +18,11 @@ void Leadership::end() {
 bool Leadership::transfer(raft::NodeId target) {
   consensus_.begin_turn();
   return consensus_.leading() && consensus_.is_leader() &&
-         transfer_.begin(consensus_, target, consensus_.monotonic_us(),
-                         consensus_.options().raft.election_timeout_us);
+         transfer_.begin(consensus_, target, consensus_.monotonic_us());
 }
 
-// A leader without disk space refuses every write, while another member may have space. The voter
-// with the most recent log is the best guess, because a follower without space falls behind.
+// A leader without disk space refuses every write, while another member may have space. Members
+// without space decline.
 void Leadership::transfer_if_disk_full() {
   if (consensus_.monotonic_us() < next_disk_transfer_us_ || !consensus_.ports().disk_full()) return;
   next_disk_transfer_us_ = consensus_.monotonic_us() + consensus_.options().full_disk_transfer_us;

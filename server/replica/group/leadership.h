@@ -21,8 +21,8 @@ class Leadership {
   void begin(raft::Term term);
   void end();
 
-  // Begins to transfer leadership to `target`, or to the voter with the most recent log if that is
-  // 0. False if that is not possible now.
+  // Begins to transfer leadership to `target`, or to the fittest voter if that is 0.
+  // False if that is not possible now.
   bool transfer(raft::NodeId target);
   // While this is true, the node executes no write.
   bool transferring() const { return transfer_.active(); }

@@ -5,7 +5,7 @@
 namespace raftkv::server {
 
 bool LeadershipTransfer::begin(const Consensus& consensus, raft::NodeId target,
-                               raft::MonotonicUs now, uint64_t timeout_us) {
+                               raft::MonotonicUs now) {
   const raft::Status status = consensus.status();
   if (status.role != raft::Role::kLeader) return false;
   if (active_) return target == 0 || target == target_;
@@ -16,8 +16,8 @@ bool LeadershipTransfer::begin(const Consensus& consensus, raft::NodeId target,
   active_ = true;
   started_in_core_ = false;
   target_ = target;
-  timeout_us_ = timeout_us;
-  deadline_ = now + timeout_us;
+  timeout_us_ = status.synced_reply_timeout_us;
+  deadline_ = now + consensus.options().raft.timeout_with_syncs_us(2);
   return true;
 }
 

@@ -11,11 +11,10 @@ namespace raftkv::server {
 
 class LeadershipTransfer {
  public:
-  // Begins a transfer to `target`, or to the voter with the most recent log if that is 0. False if
+  // Begins a transfer to `target`, or to the fittest voter if that is 0. False if
   // no such voter answers, or if a transfer to another node is in progress. The transfer is
-  // abandoned if the writes do not drain within `timeout_us`.
-  bool begin(const Consensus& consensus, raft::NodeId target, raft::MonotonicUs now,
-             uint64_t timeout_us);
+  // abandoned if the writes do not drain within two of the slowest syncs.
+  bool begin(const Consensus& consensus, raft::NodeId target, raft::MonotonicUs now);
   // While this is true, this node executes no write.
   bool active() const { return active_; }
   // Call this once a turn while this node leads. `drained`: all its entries are applied.

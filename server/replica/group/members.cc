@@ -115,7 +115,7 @@ raft::NodeId Members::learner_to_promote() {
     CatchUpRound& round =
         rounds_.try_emplace(peer.id, CatchUpRound{consensus_.commit_index(), now}).first->second;
     if (peer.match < round.target_index) continue;
-    if (now - round.began_us <= consensus_.options().raft.election_timeout_us) return peer.id;
+    if (now - round.began_us <= consensus_.status().synced_reply_timeout_us) return peer.id;
     round = {consensus_.commit_index(), now};
   }
   return 0;

@@ -137,6 +137,17 @@ TEST(ClusterSim, NothingIsLostAndNothingIsStaleUnderFaults) {
   }
 }
 
+TEST(ClusterSim, AQuorumServesUnderPersistentFaults) {
+  SimCluster::Totals sum;
+  for (uint64_t seed = 1; seed <= kFixedSeeds; seed += 5 * kStride) {
+    SimCluster cluster(seed, Profile::with_liveness(seed));
+    ASSERT_EQ(cluster.run(), "") << "replay with: raftkv-sim --liveness --verbose --seed " << seed;
+    add(sum, cluster.totals());
+  }
+  for (const uint64_t faults : {sum.slow_disks, sum.slow_links, sum.starved_nodes})
+    EXPECT_GT(faults, 5u);
+}
+
 // New seeds each day, far from the fixed ones and from those of other days.
 TEST(ClusterSim, TodaysSeedsHoldAsWell) {
   const uint64_t day = from_environment("RAFTKV_SIM_DAY", today());

@@ -6,6 +6,7 @@
 //              [--enough K]                          stop after K failures
 //   raftkv-sim --shards ...                          several shards, between which slots move
 //   raftkv-sim --changes ...                         with change streams; also with --shards
+//   raftkv-sim --liveness ...                        with a phase of persistent faults
 //
 // Exit code 0: all went well; 1: a seed failed; 2: the command line can't be read.
 #include <fmt/format.h>
@@ -40,13 +41,15 @@ struct Request {
   bool verbose = false;
   bool shards = false;
   bool changes = false;
+  bool liveness = false;
 };
 
 std::optional<Request> parse(int argc, char** argv) {
   Request request;
   const std::map<std::string_view, bool*> switches = {{"--verbose", &request.verbose},
                                                       {"--shards", &request.shards},
-                                                      {"--changes", &request.changes}};
+                                                      {"--changes", &request.changes},
+                                                      {"--liveness", &request.liveness}};
   for (int i = 1; i < argc; ++i) {
     const std::string_view flag = argv[i];
     if (switches.contains(flag)) {
@@ -73,18 +76,26 @@ std::optional<Request> parse(int argc, char** argv) {
       return std::nullopt;
     }
   }
+  if (request.liveness && (request.shards || request.changes)) return std::nullopt;
   return request;
 }
 
 // A run that never ends is a failure, too. No seed needs a hundredth of this time.
 constexpr unsigned kPatienceS = 120;
 
+template <typename ItsProfile>
+ItsProfile profile_of(uint64_t seed, const Request& request) {
+  if constexpr (std::is_same_v<ItsProfile, Profile>) {
+    if (request.liveness) return Profile::with_liveness(seed);
+  }
+  return request.changes ? ItsProfile::with_changes(seed) : ItsProfile::of_seed(seed);
+}
+
 // A failed check ends the process, so each seed runs in one of its own.
 template <typename Simulation, typename ItsProfile>
 [[noreturn]] void run_seed(uint64_t seed, const Request& request, SimCluster::Totals& totals) {
   alarm(kPatienceS);
-  Simulation simulation(
-      seed, request.changes ? ItsProfile::with_changes(seed) : ItsProfile::of_seed(seed));
+  Simulation simulation(seed, profile_of<ItsProfile>(seed, request));
   if (request.verbose) simulation.set_verbose();
   const std::string failure = simulation.run();
   if (!failure.empty()) fmt::print("seed {}: {}\n", seed, failure);
@@ -169,8 +180,8 @@ int run(const Request& request) {
   fmt::print("{} seeds, {} failed\n{}", next - request.start, failed.size(),
              to_text(runners.totals_sum));
   for (uint64_t seed : failed) {
-    fmt::print("  raftkv-sim --seed {} --verbose{}{}\n", seed, request.shards ? " --shards" : "",
-               request.changes ? " --changes" : "");
+    fmt::print("  raftkv-sim --seed {} --verbose{}{}{}\n", seed, request.shards ? " --shards" : "",
+               request.changes ? " --changes" : "", request.liveness ? " --liveness" : "");
   }
   return failed.empty() ? 0 : 1;
 }
@@ -184,7 +195,8 @@ int main(int argc, char** argv) {
     fmt::print(
         stderr,
         "usage: raftkv-sim [--shards] [--changes] --seed S [--verbose]\n"
-        "       raftkv-sim [--shards] [--changes] --seeds N [--start S] [--jobs J] [--enough K]\n");
+        "       raftkv-sim [--shards] [--changes] --seeds N [--start S] [--jobs J] [--enough K]\n"
+        "       --liveness may take the place of --shards and --changes\n");
     return 2;
   }
   try {

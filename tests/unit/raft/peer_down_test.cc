@@ -129,7 +129,7 @@ TEST(PeerDown, EarlyPreVotesEndAfterOneTimeoutAndDoNotDelayTheTimer) {
 
 TEST(PeerDown, ANodeThatMayNotLeadOnlyVotes) {
   Host host = follower_of(1, 2);
-  host->set_electable(false);
+  host->set_fitness(Fitness::kUnfit);
   host->peer_down(1);
   host.advance_to_deadline();
   EXPECT_EQ(host->role(), Role::kFollower);
@@ -185,7 +185,7 @@ TEST(PeerDown, TheNextVoterLeadsIfTheFirstHasAShorterLog) {
 TEST(PeerDown, APreVoteIsRepeatedForAVoterThatGetsItsReportLate) {
   Cluster cluster(3);
   cluster.make_leader(1).stop(1);
-  cluster[3]->set_electable(false);
+  cluster[3]->set_fitness(Fitness::kUnfit);
   report_down(cluster, 1, {2});
   ASSERT_EQ(cluster.run(3 * kStagger).leader(), 0U);
   report_down(cluster, 1, {3});

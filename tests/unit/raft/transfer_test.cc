@@ -105,7 +105,8 @@ TEST(Transfer, ThatFailsEndsAfterOneTimeoutAndProposalsContinue) {
     ASSERT_LE(host->next_deadline(), end);
     EXPECT_FALSE(host.propose("x"));
     host.advance_to_deadline();
-    for (NodeId id : {2, 3}) host.hears(id, 1, HeartbeatReply{.round = 1, .last_index = 1});
+    const uint64_t round = host.take<Heartbeat>().back().round;
+    for (NodeId id : {2, 3}) host.hears(id, 1, HeartbeatReply{.round = round, .last_index = 1});
   }
   EXPECT_EQ(host->role(), Role::kLeader);
   EXPECT_EQ(host->status().transfer_target, 0U);
@@ -134,7 +135,7 @@ TEST(Transfer, IsNotPossibleToOneselfToStrangersToTheSilentAndForFollowers) {
 
 TEST(Transfer, IsDeclinedByANodeThatCannotLead) {
   Host host(options_for(1, {1, 2, 3}), kStart);
-  host->set_electable(false);
+  host->set_fitness(Fitness::kUnfit);
   host.hears(2, 1, Heartbeat{.round = 1});
   host.take_sent();
   host.hears(2, 1, TimeoutNow{});

@@ -67,6 +67,24 @@ TEST(Findings, AConsumerGroupThatFallsBehindIsReported) {
   EXPECT_THAT(first(cluster).what, StartsWith("All is well"));
 }
 
+TEST(Findings, AVerySlowVoterIsNamedAndDoesNotCountAsASpare) {
+  for (const auto& [speed, rule] :
+       {std::pair(NodeSpeed{.sync_us = 900'000}, Rule::kDiskSlow),
+        {{.quorum_round_trip_us = 300'000}, Rule::kLinkSlow},
+        {{.cpu_wait_percent = 80, .quorum_round_trip_us = 300'000}, Rule::kCpuSlow}}) {
+    for (const uint64_t nodes : {3, 5}) {
+      ClusterStatus cluster = cluster_of(nodes);
+      cluster.members[1].report->speed = speed;
+      ASSERT_THAT(findings(cluster), ElementsAre(Field(&Finding::rule, rule)));
+      EXPECT_EQ(first(cluster).node, 2u);
+      EXPECT_THAT(first(cluster).what,
+                  HasSubstr(nodes == 3 ? "Do not stop any node" : "One node can be stopped"));
+      cluster.leader = 0;
+      EXPECT_EQ(first(cluster).rule, rule);
+    }
+  }
+}
+
 TEST(Findings, AQuietClusterIsReportedInOneSentence) {
   EXPECT_THAT(findings(cluster_of(3)), SizeIs(1));
   EXPECT_EQ(first(cluster_of(3)).severity, Severity::kGood);

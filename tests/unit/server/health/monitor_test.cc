@@ -45,6 +45,33 @@ TEST_F(MonitorTest, ReportsToEachOtherMemberTwiceASecond) {
   EXPECT_EQ(decode_node_report(sent[0].second)->http, "127.0.0.1:8001");
 }
 
+TEST_F(MonitorTest, ProbesAnIdleDiskAndReportsItAfterThreeSlowSyncs) {
+  for (int second = 0; second < 12; ++second) {
+    EXPECT_FALSE(monitor.needs_disk_probe());
+    pass(kSecond);
+  }
+  for (int sync = 0; sync < 3; ++sync) {
+    EXPECT_TRUE(monitor.needs_disk_probe());
+    EXPECT_EQ(monitor.own().speed->sync_us, 0u);
+    ++process.syncs;
+    process.sync_us += 900'000;
+    pass(kSecond);
+    pass(kSecond);
+  }
+  EXPECT_EQ(decode_node_report(sent.back().second)->speed->sync_us, 900'000u);
+}
+
+TEST_F(MonitorTest, OnlyLongWaitsForACpuCount) {
+  for (const uint64_t timeslices : {1000, 10}) {
+    for (int second = 0; second < 5; ++second) {
+      process.cpu.runnable_us += 600'000;
+      process.cpu.timeslices += timeslices;
+      pass(kSecond);
+    }
+    EXPECT_EQ(monitor.own().speed->cpu_wait_percent, timeslices == 10 ? 60u : 0u);
+  }
+}
+
 TEST_F(MonitorTest, CountsWhatTheLastSecondBrought) {
   pass(kSecond);
   host.stats_field.commands_processed += 500;

@@ -24,13 +24,15 @@ class LeaderPriority : public testing::Test {
     for (uint64_t second = 0; second < 3600; ++second) {
       each_second(second);
       now_us_ += 1'000'000;
-      if (const uint64_t id = preferred_.successor(cluster_, 400'000, now_us_)) return {id, second};
+      if (const uint64_t id = preferred_.successor(cluster_, options_, now_us_).id)
+        return {id, second};
     }
     return {};
   }
 
   ClusterStatus cluster_{.self = 1, .leader = 1};
   PreferredLeader preferred_;
+  PreferredLeader::Options options_{.election_timeout_us = 400'000};
   uint64_t now_us_ = 0;
 };
 
@@ -51,6 +53,9 @@ TEST_F(LeaderPriority, AnUnhealthyVoterIsPassedOver) {
       [](MemberStatus& n3) { n3.silent_us = 2'000'000; },
       [](MemberStatus& n3) { n3.behind_s = 2; },
       [](MemberStatus& n3) { n3.report.reset(); },
+      [](MemberStatus& n3) { n3.report->fitness = raft::Fitness::kImpaired; },
+      [](MemberStatus& n3) { n3.report->hangs_for_us = 1; },
+      [](MemberStatus& n3) { n3.report->link_flaps = true; },
       [](MemberStatus& n3) { n3.report->loading = true; },
       [](MemberStatus& n3) { n3.report->repairing = true; },
       [](MemberStatus& n3) { n3.report->disk_full = true; },
@@ -86,6 +91,55 @@ TEST_F(LeaderPriority, RepeatedHandOversBecomeRareUntilAnHourHasPassedWithoutOne
   }
   now_us_ += PreferredLeader::kBackoffResetUs;
   EXPECT_EQ(next_choice(), Choice(3, 10));
+}
+
+class SlowLeader : public LeaderPriority {
+ protected:
+  static constexpr NodeSpeed kSlowSpeeds[] = {
+      {.sync_us = 900'000}, {.cpu_wait_percent = 60}, {.quorum_round_trip_us = 300'000}};
+
+  SlowLeader() {
+    for (MemberStatus& member : cluster_.members) member.report = NodeReport{.speed = NodeSpeed{}};
+  }
+  NodeReport& node(uint64_t id) { return *cluster_.members[id - 1].report; }
+};
+
+TEST_F(SlowLeader, HandsOverToAFastVoterWithBackoff) {
+  uint64_t seconds = 4;
+  for (const NodeSpeed& speed : kSlowSpeeds) {
+    node(1).speed = speed;
+    node(2).speed = kSlowSpeeds[0];
+    EXPECT_EQ(next_choice(), Choice(3, seconds *= 2));
+  }
+  options_.replaces_slow_leader = false;
+  EXPECT_EQ(next_choice(), Choice());
+}
+
+TEST_F(SlowLeader, StaysIfAllAreSlowOrTheOthersAreUnknown) {
+  for (const NodeSpeed& speed : kSlowSpeeds) {
+    node(1).speed = node(2).speed = speed;
+    node(3).speed.reset();
+    EXPECT_EQ(next_choice(), Choice());
+  }
+}
+
+TEST_F(SlowLeader, StaysIfItsLoadIsTheCause) {
+  node(1).speed = {.cpu_wait_percent = 60, .quorum_round_trip_us = 90'000, .cpu_is_busy = true};
+  EXPECT_EQ(next_choice(), Choice());
+  node(1).speed = {.quorum_round_trip_us = 90'000, .network_is_busy = true};
+  EXPECT_EQ(next_choice(), Choice());
+}
+
+TEST_F(SlowLeader, APriorityOutweighsDistanceButNoFault) {
+  node(3).leader_priority = 1;
+  for (const NodeSpeed& speed : kSlowSpeeds) {
+    node(3).speed = speed;
+    EXPECT_EQ(next_choice(), Choice());
+  }
+  node(3).speed = {.quorum_round_trip_us = 70'000};
+  EXPECT_EQ(next_choice().first, 3u);
+  cluster_.self = cluster_.leader = 3;
+  EXPECT_EQ(next_choice(), Choice());
 }
 
 }  // namespace

@@ -1,0 +1,74 @@
+#include "server/health/fitness_rating.h"
+
+#include <algorithm>
+
+namespace raftkv::server {
+namespace {
+
+constexpr uint64_t kMuchSlowerFactor = 4;
+constexpr uint64_t kSlowRoundTripUs = 20'000;
+constexpr uint64_t kFreshReportUs = 2'000'000;
+// A member is slow above the first lag, and impaired above the second.
+constexpr uint64_t kSlowLagSeconds = 1;
+constexpr uint64_t kImpairedLagSeconds = 10;
+
+bool is_responsive_voter(const MemberStatus& member) {
+  return member.role == MemberRole::kVoter && member.answers && member.report &&
+         member.silent_us < kFreshReportUs;
+}
+
+}  // namespace
+
+std::string_view resource_name(Resource resource) {
+  return resource == Resource::kCpu ? "CPU" : resource == Resource::kDisk ? "disk" : "network";
+}
+
+std::optional<Resource> bottleneck(const MemberStatus& member, const MemberStatus& other) {
+  if (!member.report || !member.report->speed || !is_responsive_voter(other) ||
+      !other.report->speed)
+    return std::nullopt;
+  const NodeSpeed& own = *member.report->speed;
+  const NodeSpeed& theirs = *other.report->speed;
+  const auto much_worse = [&](uint64_t NodeSpeed::* value, uint64_t threshold) {
+    return own.*value >= std::max(threshold, kMuchSlowerFactor * theirs.*value);
+  };
+  // The CPU comes first, because waiting for it also inflates the other measurements.
+  if (!own.cpu_is_busy && much_worse(&NodeSpeed::cpu_wait_percent, kStarvedPercent))
+    return Resource::kCpu;
+  if (much_worse(&NodeSpeed::sync_us, kSevereLatencyUs)) return Resource::kDisk;
+  // An operator may prefer a distant node because the clients are close to it.
+  const bool preferred = member.report->leader_priority > other.report->leader_priority;
+  if (!own.cpu_is_busy && !own.network_is_busy &&
+      much_worse(&NodeSpeed::quorum_round_trip_us, preferred ? kSevereLatencyUs : kSlowRoundTripUs))
+    return Resource::kNetwork;
+  return std::nullopt;
+}
+
+std::optional<Resource> bottleneck(const MemberStatus& member, const ClusterStatus& cluster) {
+  for (const MemberStatus& other : cluster.members) {
+    if (const auto resource = bottleneck(member, other)) return resource;
+  }
+  return std::nullopt;
+}
+
+raft::Fitness rate_fitness(const MemberStatus& member, const ClusterStatus& cluster) {
+  using enum raft::Fitness;
+  if (!is_responsive_voter(member)) return kUnfit;
+  // Releases before 1.2 do not report their fitness, only some of its causes.
+  const NodeReport& node = *member.report;
+  if (node.repairing || node.files_lost || node.hangs_for_us != 0) return kUnfit;
+  const bool impaired = node.loading || node.disk_full || !node.unreachable_peers.empty() ||
+                        member.behind_s > kImpairedLagSeconds;
+  const bool slow = member.behind_s > kSlowLagSeconds || node.disk_wait_us >= kSevereLatencyUs ||
+                    node.link_flaps || bottleneck(member, cluster);
+  return std::max(node.fitness, impaired ? kImpaired : slow ? kSlow : kFit);
+}
+
+std::map<uint64_t, raft::Fitness> rate_fitness(const ClusterStatus& cluster) {
+  std::map<uint64_t, raft::Fitness> ratings;
+  for (const MemberStatus& member : cluster.members)
+    ratings[member.id] = rate_fitness(member, cluster);
+  return ratings;
+}
+
+}  // namespace raftkv::server

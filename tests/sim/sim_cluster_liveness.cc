@@ -1,0 +1,216 @@
+// The liveness phase, modelled on TigerBeetle's: faults persist, but a quorum remains usable.
+// Random faults cannot show a livelock, because the next fault or repair soon ends it.
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "tests/sim/sim_cluster.h"
+
+namespace raftkv::sim {
+namespace {
+
+// The time within which reads and writes must resume after each event.
+constexpr uint64_t kLivenessBoundUs = 60'000'000;
+constexpr uint64_t kLivenessPollUs = 20'000;
+constexpr uint64_t kOneWayDelayUsMax = 500'000;
+constexpr uint64_t kStarvedPauseUsMax = 100'000;
+constexpr uint64_t kStarvedRunUs = 25'000;
+
+// Writes a key and reads it back. Records when the newest successful pair was sent.
+class ServiceProbe final : public Workload {
+ public:
+  ServiceProbe(const World& world, uint64_t& served_since_us)
+      : world_(world), served_since_us_(served_since_us) {}
+
+  Pipeline next(Random&) override {
+    const auto count = [this, sent_us = world_.now_us(),
+                        replies = std::make_shared<int>()](const Reply&) {
+      if (++*replies == 2) served_since_us_ = std::max(served_since_us_, sent_us);
+      return std::string();
+    };
+    return {{.args = {"INCR", "probe"}, .replied = count},
+            {.args = {"GET", "probe"}, .replied = count}};
+  }
+
+ private:
+  const World& world_;
+  uint64_t& served_since_us_;
+};
+
+}  // namespace
+
+void SimCluster::check_liveness() {
+  trace_.say("the liveness phase begins");
+  faults_persist_ = true;
+  link_delay_us_.clear();
+  // Most workloads would only time out from now on.
+  for (auto& client : clients_) client->stop();
+  for (int i = 0; i < 2; ++i) {
+    std::vector<std::unique_ptr<Workload>> workloads;
+    workloads.push_back(std::make_unique<ServiceProbe>(world_, served_since_us_));
+    add_client(std::move(workloads),
+               {.think_us_max = 200'000, .patience_us = kLivenessBoundUs / 6});
+    clients_.back()->start();
+  }
+  const uint64_t common_sync_us =
+      world_.random().chance(0.3) ? world_.random().below(profile_.node.options.raft.disk_stall_us)
+                                  : 0;
+  for (auto& node : nodes_) slow_down(*node, common_sync_us);
+
+  if (!await_service("service did not resume") || !check_transfer()) return;
+  if (!run_until([this] { return is_stable(); }, "a member did not catch up")) return;
+  if (!(world_.random().chance(0.2) ? check_damaged_snapshot() : check_failover())) return;
+
+  trace_.say("the liveness phase ends");
+  faults_persist_ = false;
+  for (auto& node : nodes_) node->set_sync_us(profile_.node.disk.sync_us_max);
+  heal();
+}
+
+// `common_sync_us`: the latency of all disks; 0 if they differ.
+void SimCluster::slow_down(SimNode& node, uint64_t common_sync_us) {
+  Random& random = world_.random();
+  const uint64_t pause_us = random.chance(0.2) ? random.between(1, kStarvedPauseUsMax) : 0;
+  if (pause_us != 0) {
+    ++totals_.starved_nodes;
+    starve(node, pause_us);
+  }
+  // A completion also waits for the node's next turn, and its clock may be fast.
+  const uint64_t slowest_us = profile_.node.options.raft.disk_stall_us / 100 * 98 - pause_us -
+                              2 * node.profile().turn_us_max;
+  uint64_t sync_us = std::min(common_sync_us, slowest_us);
+  if (sync_us == 0 && random.chance(0.5))
+    sync_us = random.chance(0.3) ? slowest_us : random.below(slowest_us);
+  if (sync_us != 0) ++totals_.slow_disks;
+  node.set_sync_us(sync_us);
+  const uint64_t delay_us = random.chance(0.2) ? random.below(kOneWayDelayUsMax) : 0;
+  if (delay_us != 0) ++totals_.slow_links;
+  for (auto& other : nodes_) {
+    for (const auto& link : {std::pair(node.id(), other->id()), std::pair(other->id(), node.id())})
+      link_delay_us_[link] = std::max(link_delay_us_[link], delay_us);
+  }
+  trace_.say("node {}: syncs of {} us, link delays of {} us, pauses of {} us", node.id(), sync_us,
+             delay_us, pause_us);
+}
+
+// As under a CPU quota: the process alternates between a pause and a short run.
+void SimCluster::starve(SimNode& node, uint64_t pause_us) {
+  if (!faults_persist_) return;
+  node.pause();
+  world_.after(pause_us, [&node] { node.resume(); });
+  world_.after(pause_us + kStarvedRunUs, [this, &node, pause_us] { starve(node, pause_us); });
+}
+
+// Fails the run with `what` unless `done` becomes true within the bound.
+bool SimCluster::run_until(const std::function<bool()>& done, const char* what) {
+  const uint64_t began_us = world_.now_us();
+  while (failure_.empty() && !done()) {
+    if (world_.now_us() - began_us > kLivenessBoundUs)
+      fail(fmt::format("under persistent faults, {}:{}", what, states()));
+    world_.run_until(world_.now_us() + kLivenessPollUs);
+  }
+  return failure_.empty();
+}
+
+bool SimCluster::await_service(const char* what) {
+  return run_until([this, now_us = world_.now_us()] { return served_since_us_ > now_us; }, what);
+}
+
+// True if the membership is final, and each running member is undamaged and follows the leader.
+bool SimCluster::is_stable() {
+  follow_membership();
+  SimNode* const leads = leader();
+  if (leads == nullptr || !leads->replica().consensus().membership_settled() || !counts(*leads))
+    return false;
+  const raft::Status status = leads->raft_status();
+  return std::ranges::all_of(status.peers, [&](const raft::PeerStatus& peer) {
+    const SimNode& node = *nodes_[peer.id - 1];
+    return !node.up() || (node.sound() && node.raft_status().term == status.term && peer.active &&
+                          peer.match >= members_.index && peer.match != 0);
+  });
+}
+
+// Asks for a transfer to a random voter, and again whenever an attempt has ended.
+bool SimCluster::check_transfer() {
+  if (!run_until([this] { return is_stable(); }, "a member did not catch up")) return false;
+  const std::vector<raft::NodeId>& voters = members_.membership.voters;
+  SimNode& target = *nodes_[voters[world_.random().below(voters.size())] - 1];
+  if (!target.up()) return true;
+  ++totals_.transfers;
+  trace_.say("leadership is to move to node {}", target.id());
+  uint64_t next_request_us = 0;
+  const auto has_moved = [&] {
+    SimNode* const leads = leader();
+    if (leads == nullptr || leads == &target) return leads == &target;
+    if (world_.now_us() < next_request_us) return false;
+    next_request_us = world_.now_us() + kLivenessBoundUs / 5;
+    leads->enqueue([leads, &target] { leads->replica().leadership().transfer(target.id()); });
+    return false;
+  };
+  return run_until(has_moved, "leadership did not move") &&
+         await_service("service did not resume after a transfer");
+}
+
+std::vector<raft::NodeId> SimCluster::running_voters() const {
+  std::vector<raft::NodeId> voters = members_.membership.voters;
+  std::erase_if(voters, [this](raft::NodeId id) { return !nodes_[id - 1]->up(); });
+  return voters;
+}
+
+// The quorum comes to depend on a follower that needs the leader's snapshot, which is damaged.
+bool SimCluster::check_damaged_snapshot() {
+  const size_t quorum = members_.membership.voters.size() / 2 + 1;
+  std::vector<raft::NodeId> followers = running_voters();
+  if (followers.size() <= quorum) return true;
+  std::erase(followers, leader()->id());
+  SimNode& lagging = *nodes_[followers.front() - 1];
+  const raft::Index needed = leader()->raft_status().last + 1;
+  lagging.crash();
+  const auto is_compacted = [&] {
+    SimNode* const leads = leader();
+    if (leads == nullptr || leads->applied_index() < needed) return false;
+    if (leads->raft_status().first > needed) return true;
+    const auto still_needs_log = [&](const raft::PeerStatus& peer) {
+      return peer.match < needed &&
+             peer.silent_us < profile_.node.options.snapshots.limits.patience_us;
+    };
+    if (std::ranges::any_of(leads->raft_status().peers, still_needs_log)) return false;
+    leads->enqueue([leads, needed] {
+      server::DatasetLifecycle& dataset = leads->replica().dataset();
+      dataset.snapshots().compact_log_through(needed);
+      if (!dataset.snapshots().status().in_progress) dataset.request_snapshot();
+    });
+    return false;
+  };
+  if (!run_until(is_compacted, "the log was not compacted")) return false;
+  trace_.say("the snapshot of node {} is damaged", leader()->id());
+  if (leader()->damage_snapshot()) ++totals_.flipped_bits;
+  followers = running_voters();
+  std::erase(followers, leader()->id());
+  for (size_t i = quorum - 2; i < followers.size(); ++i) nodes_[followers[i] - 1]->crash();
+  lagging.start();
+  return await_service("service did not resume with a damaged snapshot");
+}
+
+// The leader, and then further voters, crash or run out of space while a quorum remains.
+bool SimCluster::check_failover() {
+  Random& random = world_.random();
+  const size_t quorum = members_.membership.voters.size() / 2 + 1;
+  std::vector<raft::NodeId> usable = running_voters();
+  for (raft::NodeId id = leader()->id(); usable.size() > quorum;
+       id = usable[random.below(usable.size())]) {
+    std::erase(usable, id);
+    if (random.chance(0.3)) {
+      ++totals_.full_disks;
+      trace_.say("the disk of node {} stays full", id);
+      nodes_[id - 1]->set_disk_full(true);
+    } else {
+      ++totals_.crashes;
+      nodes_[id - 1]->crash();
+    }
+    if (random.chance(0.3)) break;
+  }
+  return await_service("service did not resume after the leader failed");
+}
+
+}  // namespace raftkv::sim
