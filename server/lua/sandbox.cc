@@ -46,7 +46,8 @@ int read_raw_table(lua_State* lua) {
 // Upvalue 1 is our next(). The argument is not unwrapped, because the script gets it back.
 int pairs(lua_State* lua) {
   if (lua_type(lua, 1) != LUA_TUSERDATA) luaL_checktype(lua, 1, LUA_TTABLE);
-  for (const int result : {lua_upvalueindex(1), 1}) lua_pushvalue(lua, result);
+  lua_pushvalue(lua, lua_upvalueindex(1));
+  lua_pushvalue(lua, 1);
   lua_pushnil(lua);
   return 3;
 }
@@ -71,7 +72,7 @@ int type(lua_State* lua) {
 // As Lua's pcall(), but an error of redis.call() is returned as its text.
 int pcall(lua_State* lua) {
   const int results = call_stock_function(lua);
-  if (lua_toboolean(lua, -results) != 0 || !lua_istable(lua, -1)) return results;
+  if (lua_toboolean(lua, 1) != 0 || !lua_istable(lua, -1)) return results;
   lua_pushliteral(lua, "err");
   lua_rawget(lua, -2);
   lua_remove(lua, lua_isstring(lua, -1) != 0 ? -2 : -1);
@@ -180,8 +181,8 @@ int load(lua_State* lua) {
   }
   lua_pop(lua, 1);
   lua_replace(lua, 1);
-  lua_settop(lua, 1);
-  lua_pushstring(lua, name);
+  lua_pushstring(lua, name);  // may collect garbage, so the original must still be on the stack
+  lua_replace(lua, 2);
   return loadstring(lua);
 }
 

@@ -198,6 +198,12 @@ TEST_F(Scripts, StayCompiledUpToALimitAndAreEvictedOneByOne) {
   }
 }
 
+TEST_F(Scripts, MayReturnMoreValuesThroughPcallThanANegativeIndexCanAddress) {
+  EXPECT_EQ(run("local function f(n) if n == 0 then return {err = 'x'} end return 1, 1, 1, 1, 1, "
+                "1, 1, 1, 1, 1, f(n - 1) end local all = {pcall(f, 1010)} return type(all[#all])"),
+            "$5\r\ntable\r\n");
+}
+
 TEST_F(Scripts, AreStoppedWhenTheirTimeIsOver) {
   for (const char* endless : {
            "while true do end",
