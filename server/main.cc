@@ -149,7 +149,7 @@ int set_data_aside(const raftkv::server::Config& config) {
   } else {
     fail(what, code);
   }
-  std::fflush(stderr);
+  raftkv::server::flush_log_output();
   _exit(code);
 }
 
@@ -211,7 +211,7 @@ int main(int argc, char** argv) {
   prctl(PR_SET_NAME, program_invocation_short_name);
   google::InitGoogleLogging(argv[0]);
   std::signal(SIGPIPE, SIG_IGN);
-  raftkv::server::install_crash_handler();
+  raftkv::server::install_crash_handler(raftkv::server::flush_log_output);
   auto config = raftkv::server::make_config(*given);
   if (!config) return fail(given->with_location(config.error().text), EX_CONFIG);
   if (FLAGS_force_new_cluster) return make_new_cluster(*config);

@@ -171,6 +171,13 @@ void diagnose_process(const std::string& who, const NodeReport& report, uint64_t
          fmt::format("{} could not reload its configuration: {}.", who, report.reload_error),
          "Fix the file and reload again. Until then, the node may fail to restart."});
   }
+  if (!report.log_problem.empty()) {
+    all.push_back(
+        {Severity::kWarning, Rule::kLogOutput, id,
+         fmt::format("The log output of {} {}. The data is not affected.", who, report.log_problem),
+         "Check the program that reads the node's stderr (journald or the container runtime), or "
+         "the disk that holds its log file."});
+  }
   if (!report.replica_problem.empty()) {
     all.push_back({Severity::kWarning, Rule::kExternalReplica, id,
                    fmt::format("The external replica {}.", report.replica_problem),

@@ -179,6 +179,7 @@ NodeReport HealthMonitor::build_own_report() {
       .tls_error = process_.tls.reload_error,
       .reload_error = process_.reload_error,
       .replica_problem = process_.replica_problem,
+      .log_problem = process_.log_problem,
       .tls_expiring_authority = process_.tls.expiring_authority,
       .tls_missing_host = process_.tls.missing_host,
       .files_lost = process_.files_lost,

@@ -52,6 +52,7 @@ enum NodeReportTag : uint8_t {
   kNodeSpeed,
   kFitness,
   kLinkFlaps,
+  kLogProblem,
 };
 
 // Their tags follow kFirstNumberTag, in this order. Add new ones at the end.
@@ -244,6 +245,8 @@ std::string encode_node_report(const NodeReport& report) {
   if (report.fitness != raft::Fitness::kFit)
     put_field(message, kFitness, static_cast<uint8_t>(report.fitness));
   if (report.link_flaps) put_field(message, kLinkFlaps, uint8_t{1});
+  if (!report.log_problem.empty())
+    put_field(message, kLogProblem, truncate_report_text(report.log_problem));
   uint8_t tag = kFirstNumberTag;
   for (const auto number : kReportNumbers) put_field(message, tag++, report.*number);
   return message;
@@ -299,6 +302,7 @@ std::optional<NodeReport> decode_node_report(std::string_view message) {
   fields->get(kTlsExpiringAuthority, kTextMax, report.tls_expiring_authority);
   fields->get(kTlsMissingHost, kTextMax, report.tls_missing_host);
   fields->get(kReplicaProblem, kTextMax, report.replica_problem);
+  fields->get(kLogProblem, kTextMax, report.log_problem);
   fields->get(kReloadError, kTextMax, report.reload_error);
   fields->get(kDataDir, kTextMax, report.data_dir);
   fields->get(kDiskContents, kTextMax, report.disk_contents);

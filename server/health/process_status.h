@@ -73,6 +73,7 @@ struct ProcessStatus {
   std::string replica_problem{};         // ChangeFeed::problem()
   std::string reload_error{};            // why the last SIGHUP was refused; empty: it was not
   CpuTimes cpu{};
+  std::string log_problem{};  // check_log_output()
   TlsStatus tls{};
   std::vector<PeerLink> links{};
   std::string data_dir{};  // an absolute path

@@ -3,17 +3,24 @@
 #include <fmt/chrono.h>
 #include <fmt/format.h>
 #include <glog/logging.h>
+#include <poll.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <array>
+#include <cerrno>
 #include <chrono>
 #include <cstdio>
 #include <cstdlib>
+#include <ctime>
 #include <nlohmann/json.hpp>
 #include <string>
 #include <string_view>
+
+#include "base/check.h"
+#include "base/plural.h"
+#include "server/process/line_queue.h"
 
 namespace raftkv::server {
 namespace {
@@ -57,28 +64,85 @@ using GlogTime = const std::chrono::system_clock::time_point&;
 time_t unix_seconds(const google::LogMessageTime& time) {
   return std::chrono::system_clock::to_time_t(time.when());
 }
+auto glog_now() {
+  return std::chrono::system_clock::now();
+}
 #else
 using GlogTime = time_t;
 time_t unix_seconds(const google::LogMessageTime& time) {
   return time.timestamp();
 }
+time_t glog_now() {
+  return std::time(nullptr);
+}
 #endif
 
-// Escapes the lines that glog writes into a file (--log_dir).
-class EscapingLogger final : public google::base::Logger {
- public:
-  explicit EscapingLogger(google::base::Logger& file) : file_(file) {}
+// Null until they are used. Never destroyed, because threads may log while the process exits.
+LineQueue* stderr_queue = nullptr;
+LineQueue* file_queue = nullptr;  // for --log_dir; each line begins with its severity as a digit
 
-  void Write(bool flush, GlogTime time, const char* message, size_t length) override {
-    const std::string line = length == 0 ? "" : one_line({message, length - 1}) + "\n";
-    file_.Write(flush, time, line.data(), line.size());
+void write_to_stderr(std::string_view line) {
+  while (!line.empty()) {
+    const ssize_t written = write(STDERR_FILENO, line.data(), line.size());
+    if (written >= 0) {
+      line.remove_prefix(static_cast<size_t>(written));
+    } else if (errno == EAGAIN) {  // the parent process has made the pipe non-blocking
+      pollfd room{.fd = STDERR_FILENO, .events = POLLOUT, .revents = 0};
+      poll(&room, 1, /*timeout=*/-1);
+    } else if (errno != EINTR) {
+      return;
+    }
   }
-  void Flush() override { file_.Flush(); }
-  google::uint32 LogSize() override { return file_.LogSize(); }
+}
+
+// Replaces the stream itself, because failed checks, the C++ runtime and libraries write to it
+// before they abort. If that write blocked, the process would never exit.
+void queue_stderr() {
+  stderr_queue = new LineQueue(write_to_stderr);
+  cookie_io_functions_t functions{};
+  functions.write = [](void*, const char* bytes, size_t size) {
+    stderr_queue->push({bytes, size});
+    return static_cast<ssize_t>(size);
+  };
+  std::FILE* const stream = fopencookie(nullptr, "w", functions);
+  RAFTKV_CHECK(stream != nullptr, "could not create a stream for stderr");
+  (void)std::setvbuf(stream, nullptr, _IONBF, 0);
+  stderr = stream;
+}
+
+// Escapes and queues the lines that glog writes into the file of one severity.
+class QueuedLogger final : public google::base::Logger {
+ public:
+  explicit QueuedLogger(google::LogSeverity severity) : severity_(severity) {}
+
+  void Write(bool /*flush*/, GlogTime /*time*/, const char* message, size_t length) override {
+    if (length == 0) return;
+    file_queue->push(fmt::format("{}{}\n", severity_, one_line({message, length - 1})));
+  }
+  void Flush() override { flush_log_output(); }
+  google::uint32 LogSize() override { return 0; }  // the file rotates by its own count
 
  private:
-  google::base::Logger& file_;
+  const int severity_;
 };
+
+void queue_log_files() {
+  std::array<google::base::Logger*, kSeverities.size()> files{};
+  std::ranges::transform(kSeverities, files.begin(), google::base::GetLogger);
+  file_queue = new LineQueue([files](std::string_view line) {
+    google::base::Logger& file = *files.at(static_cast<size_t>(line.front() - '0'));
+    line.remove_prefix(1);
+    file.Write(/*force_flush=*/true, glog_now(), line.data(), line.size());
+  });
+  for (const google::LogSeverity severity : kSeverities) {
+    google::base::SetLogger(severity, new QueuedLogger(severity));
+  }
+}
+
+// The rest of exit() closes the log files, and would wait for a stalled disk.
+void flush_at_exit(int code, void* /*argument*/) {
+  if (!flush_log_output()) _exit(code);
+}
 
 class StderrSink final : public google::LogSink {
  public:
@@ -112,10 +176,10 @@ class StderrSink final : public google::LogSink {
 
 bool start_log_output(LogFormat format) {
   const bool journal = stderr_is_journal();
+  queue_stderr();
+  on_exit(flush_at_exit, nullptr);
   if (!FLAGS_logtostderr) {
-    for (const google::LogSeverity severity : kSeverities) {
-      google::base::SetLogger(severity, new EscapingLogger(*google::base::GetLogger(severity)));
-    }
+    queue_log_files();
     return false;
   }
   // Never destroyed, because threads may log while the process exits.
@@ -125,6 +189,39 @@ bool start_log_output(LogFormat format) {
   FLAGS_logtostderr = false;
   FLAGS_stderrthreshold = google::NUM_SEVERITIES;
   return format != LogFormat::kText || journal;
+}
+
+bool flush_log_output() {
+  const auto deadline = LineQueue::Clock::now() + std::chrono::seconds(1);
+  return std::ranges::all_of(std::array{stderr_queue, file_queue}, [&](const LineQueue* queue) {
+    return queue == nullptr || queue->flush(deadline);
+  });
+}
+
+std::string check_log_output() {
+  constexpr std::chrono::seconds kBlockedAfter{5};
+  constexpr std::chrono::minutes kLossReportedFor{10};
+  static uint64_t known_drops = 0;
+  static LineQueue::Clock::time_point report_until;
+  LineQueue::Status all;
+  for (const LineQueue* queue : {stderr_queue, file_queue}) {
+    if (queue == nullptr) continue;
+    const LineQueue::Status status = queue->status();
+    all.dropped_lines += status.dropped_lines;
+    all.blocked = std::max(all.blocked, status.blocked);
+  }
+  const auto now = LineQueue::Clock::now();
+  const std::string loss = plural(all.dropped_lines, "line") + " dropped since startup";
+  if (all.dropped_lines != known_drops) {
+    known_drops = all.dropped_lines;
+    report_until = now + kLossReportedFor;
+    LOG(WARNING) << "the log output could not keep up: " << loss;
+  }
+  if (all.blocked >= kBlockedAfter) {
+    return fmt::format("has been blocked for {} s ({})", all.blocked / std::chrono::seconds(1),
+                       loss);
+  }
+  return now < report_until ? fmt::format("could not keep up ({})", loss) : "";
 }
 
 }  // namespace raftkv::server

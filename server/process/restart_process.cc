@@ -10,6 +10,9 @@
 #include <string_view>
 #include <vector>
 
+#include "base/check.h"
+#include "server/process/log_output.h"
+
 namespace raftkv::server {
 
 namespace {
@@ -56,22 +59,22 @@ void restart_process(const std::string& why) {
 
 void exit_because(const std::string& why, int code) {
   LOG(ERROR) << why;
-  google::FlushLogFiles(google::GLOG_INFO);
+  flush_log_output();
   _exit(code);
 }
 
 void restart_as_planned(const std::string& why) {
   LOG(INFO) << why << "; restarting";
-  google::FlushLogFiles(google::GLOG_INFO);
+  flush_log_output();
   restart_process("");
   exit_because("could not restart the process; start it manually", 1);
 }
 
 void restart_after_error(const std::string& why) {
   LOG(ERROR) << "restarting: " << why;
-  google::FlushLogFiles(google::GLOG_INFO);
+  flush_log_output();
   restart_process(why);
-  LOG(FATAL) << "could not restart the process; start it manually";
+  die("could not restart the process; start it manually");
 }
 
 bool has_restarted() {

@@ -11,6 +11,7 @@
 #include "server/command/info/process_memory.h"
 #include "server/net/fd_limit.h"
 #include "server/net/loopback_name.h"
+#include "server/process/log_output.h"
 #include "server/process/loop/system_clocks.h"
 #include "server/process/server.h"
 #include "server/settings/machine_memory.h"
@@ -64,6 +65,7 @@ void Server::sample_process() {
   process_.admits_operator = authentication_.admits_operator();
   process_.proxy_error = client_ports_.standalone_port().proxy_error();
   process_.replica_problem = replica_->feed().problem();
+  process_.log_problem = check_log_output();
   process_.links.clear();
   for (PeerLinkStatus& link : peers_.link_status()) {
     if (!link.member) continue;

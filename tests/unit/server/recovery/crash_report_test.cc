@@ -12,7 +12,7 @@ namespace {
 #if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
 TEST(CrashReportDeathTest, NamesTheRunningCommandAndKeepsTheSignal) {
   const auto crash = [] {
-    install_crash_handler();
+    install_crash_handler([] { return true; });
     const RunningCommand running("lpop");
     raise(SIGSEGV);
   };
