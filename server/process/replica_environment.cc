@@ -127,6 +127,13 @@ void ReplicaEnvironment::command_timed_out(const ClientState& client) {
                              acl::Audit::client_label(client)));
 }
 
+void ReplicaEnvironment::log_clock_reset(int64_t forward_ms) {
+  events_.report(Severity::kWarning, "data",
+                 fmt::format("Adjusting the cluster's time by {:+.1f} s to match the voters' "
+                             "clocks. Remaining TTLs are preserved.",
+                             static_cast<double>(forward_ms) / 1000));
+}
+
 void ReplicaEnvironment::log_script_message(int level, std::string_view text) {
   constexpr size_t kBytesMax = 1024;
   constexpr int kWarning = 3;

@@ -143,6 +143,7 @@ class Replica {
   void release_lost_slots();
   void lead();
   void promote_learner();
+  void synchronize_clock();
   void propose();
   bool work_in_background();
   bool process_ready();

@@ -44,7 +44,7 @@ bool Replica::end_turn() {
   if (state_.users().remembers() && executor_.is_ready_leader()) state_.users().applied(UINT64_MAX);
   const bool confirms_logins = logins_.end_turn();
   versions_.advance();
-  clock_sync_.advance();
+  synchronize_clock();
   const bool more_in_background = work_in_background();
   replay_lag_.advance();
   // A series of changes of users must not keep ahead of the followers' acknowledgements.
@@ -130,6 +130,13 @@ void Replica::promote_learner() {
 void Replica::propose() {
   if (!dataset_.diverged()) batches_.propose();
   leadership_.advance_transfer(is_drained());
+}
+
+void Replica::synchronize_clock() {
+  clock_sync_.advance();
+  const std::optional<ClockReset>& reset = clock_sync_.due_reset();
+  if (!reset || !executor_.may_write_unasked() || executor_.propose_barrier(*reset) == 0) return;
+  consensus_.ports().log_clock_reset(state_.unix_epoch() - reset->unix_epoch);
 }
 
 // Does a slice of the snapshot, of the digest, and of freeing and defragmenting memory, and

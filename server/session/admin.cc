@@ -314,6 +314,11 @@ BegunAdmin begin_clock_reset(Replica& replica, Args args) {
                     "TTLs. No changes were made; run RAFT.RESETCLOCK CONFIRM to proceed",
                     ahead_s > 0 ? "back" : "forward", std::abs(ahead_s)));
   }
+  if (replica.state().shard().imports_slots()) {
+    return admin_error(
+        "TRYAGAIN slots are moving to this shard, and a reset would change the TTLs of their keys; "
+        "finish or abort the move first");
+  }
   return propose_barrier(replica, *reset);
 }
 

@@ -429,6 +429,13 @@ constexpr SettingSpec kSettingSpecs[] = {
      .field = FIELD(replica.main_busy_us),
      .meaning = "A command, transaction or script that runs for this long is aborted and rolled "
                 "back."},
+    {.name = "auto_clock_reset",
+     .kind = Kind::kSwitch,
+     .default_value = "true",
+     .field = FIELD(replica.auto_clock_reset),
+     .meaning = "If the voters' clocks step forward by 2 seconds or more, the leader resets the "
+                "cluster's time, preserving remaining TTLs. If disabled, the cluster's time runs "
+                "10% fast until it has caught up."},
     {.name = "max_entry_bytes",
      .kind = Kind::kBytes,
      .default_value = "64MiB",

@@ -1,6 +1,7 @@
 // Keeps the log's clock in step with the wall clocks of a quorum (docs/internals/consensus.md,
 // "Time"). Followers report their wall clocks. The leader starts the log's clock after all nodes
-// were down, steers it, and resets it when an operator asks. Loop thread only.
+// were down, steers it, and resets it after a large step or when an operator asks. Loop thread
+// only.
 #pragma once
 
 #include <cstdint>
@@ -22,6 +23,9 @@ class ClockSync {
   void begin_leading();
   // Call this in each turn, after entries were applied.
   void advance();
+  // After advance(): the entry that the leader should propose now, because the wall clocks have
+  // stepped. If it does not, a later turn offers another.
+  const std::optional<ClockReset>& due_reset() const { return due_reset_; }
   // Records another member's report of its wall clock time.
   void on_side_message(raft::NodeId from, std::string_view message, raft::MonotonicUs arrived_us);
 
@@ -34,6 +38,8 @@ class ClockSync {
  private:
   void report();
   void steer();
+  void correct(int64_t behind_us, bool confirmed);
+  int64_t step_for(int64_t behind_us, bool confirmed) const;
   std::optional<WallClocks::Verdict> estimate() const;
 
   Consensus& consensus_;
@@ -43,6 +49,9 @@ class ClockSync {
   raft::MonotonicUs next_us_ = 0;  // of the next report or correction
   raft::Index first_index_ = 0;    // the first entry of the term that this node leads
   raft::MonotonicUs leads_since_us_ = 0;
+  int64_t step_us_ = 0;  // the step that the wall clocks have called for since step_since_us_
+  raft::MonotonicUs step_since_us_ = 0;
+  std::optional<ClockReset> due_reset_;
 };
 
 }  // namespace raftkv::server

@@ -91,6 +91,8 @@ struct ReplicaOptions {
   // A command, transaction or script is stopped and undone after this time. If the main thread is
   // still busy with it after twice the time, a leader transfers leadership.
   uint64_t main_busy_us = 30'000'000;
+  // The leader follows a large step of the wall clocks by itself (clock/clock_sync.h).
+  bool auto_clock_reset = true;
   // For how long a committed entry may wait for its replay (apply/replay_lag.h).
   uint64_t replay_lag_us_max = 2'000'000;
   // Time that a turn may spend on applying the entries of other leaders. The next turn does the

@@ -58,6 +58,8 @@ class Executor {
   // ReadBarrier.
   bool may_read() const;
   bool may_write() const;
+  // True if the node may evict keys, cache a script or reset the clock by itself.
+  bool may_write_unasked() const;
 
   // --- items
 
@@ -128,8 +130,6 @@ class Executor {
   raft::MonotonicUs next_deadline() const { return expiry_deadline(); }
 
  private:
-  // True if the node may evict keys, or cache a script, by itself.
-  bool may_write_unasked() const;
   bool may_write_ignoring_back_pressure() const;  // may_write() without back-pressure
   // True if the core has lost the term in which the replica still acts as its leader.
   bool deposed() const { return consensus_.leading() && !consensus_.is_leader(); }

@@ -1,4 +1,4 @@
-"""Real nodes whose wall clocks are wrong when they start."""
+"""Real nodes whose wall clocks are wrong when they start, or step while they run."""
 
 import os
 import struct
@@ -51,6 +51,18 @@ class WrongClocks(unittest.TestCase):
             third.start()
             self.assertEqual(cluster.call("GET", "session"), b"v")
             self.assert_time_is_right(cluster)
+
+    def test_a_step_forward_is_followed_and_a_restart_then_expires_nothing(self):
+        with cluster_with_clocks(-DAY_S, -DAY_S, -DAY_S) as cluster:
+            self.assertEqual(cluster.call("SET", "lock", "me", "EX", 600), "OK")
+            leader = cluster.wait_leader()
+            for node in cluster.nodes:
+                node.set_clock(0)
+            until(lambda: "Adjusting the cluster's time by +86" in leader.log_tail(), 30, "the reset")
+            self.assert_time_is_right(cluster)
+            cluster.kill_all()
+            cluster.start()
+            self.assertAlmostEqual(cluster.call("TTL", "lock"), 560, delta=40)
 
     def test_a_restore_refuses_a_time_that_the_cluster_has_had_twice(self):
         with cluster_with_clocks(0) as cluster:

@@ -199,7 +199,7 @@ TEST_F(ClusterTime, IsSteeredByAQuorumAndNotByTheLeader) {
   report(3);
   pass_ms(3000);
   EXPECT_EQ(skew_ms(), -kDayMs);
-  report(2, kDayMs);
+  report(2, 1500);
   pass_ms(3100);
   EXPECT_NEAR(static_cast<double>(skew_ms() + kDayMs), 300, 20);
 }
@@ -245,6 +245,67 @@ TEST_F(ClusterTime, AResetNeedsTheWordOfTheOperatorAndOfAQuorum) {
   EXPECT_THAT(call("RAFT.RESETCLOCK CONFIRM"),
               StartsWith("-ERR the leader's wall clock is out of sync"));
   EXPECT_EQ(node.replica().state().unix_epoch(), 0);
+}
+
+// Node 3 is down.
+class ClockStep : public ClusterTime {
+ protected:
+  void run_with_clocks(int64_t own_ms, int64_t other_ms, int seconds) {
+    set_own_clock_ahead_ms(own_ms);
+    for (int i = 0; i < seconds; ++i) {
+      report(2, other_ms);
+      pass_ms(1000);
+    }
+  }
+  int64_t stepped_ms() { return -node.replica().state().unix_epoch(); }
+};
+
+TEST_F(ClockStep, IsFollowedAndEndsNothingEarly) {
+  for (const char* command :
+       {"SET lock me PX 60000", "HSETEX h PX 60000 FIELDS 1 f v", "XGROUP CREATE s g 0 MKSTREAM",
+        "XADD s * f v", "XREADGROUP GROUP g c STREAMS s >"}) {
+    call(command);
+  }
+  call("SET until me PXAT " + std::to_string(true_ms() + 60'000));
+  Client blocked(node);
+  ASSERT_FALSE(blocked.send("BLPOP q 13"));
+  run_with_clocks(kDayMs, kDayMs, 12);
+  EXPECT_EQ(skew_ms(), 0);
+  EXPECT_EQ(number("PTTL lock"), 48'000);
+  EXPECT_EQ(number("PTTL until"), 48'000);
+  EXPECT_EQ(call("HPTTL h FIELDS 1 f"), "*1\r\n:48000\r\n");
+  EXPECT_THAT(call("XPENDING s g - + 1"), HasSubstr(":12000\r\n"));
+  EXPECT_FALSE(blocked.may_resume_called());
+}
+
+TEST_F(ClockStep, OfOneClockOrOfAFewSecondsDurationIsIgnored) {
+  run_with_clocks(kDayMs, 0, 12);
+  run_with_clocks(kDayMs, kDayMs, 8);
+  run_with_clocks(0, kDayMs, 12);
+  run_with_clocks(kDayMs, kDayMs, 8);
+  EXPECT_EQ(stepped_ms(), 0);
+  EXPECT_EQ(skew_ms(), -kDayMs);
+}
+
+TEST_F(ClockStep, BackOnlyUndoesAStepForward) {
+  run_with_clocks(kDayMs, kDayMs, 12);
+  ASSERT_EQ(stepped_ms(), kDayMs);
+  run_with_clocks(-kDayMs, -kDayMs, 30);
+  EXPECT_EQ(stepped_ms(), 0);
+}
+
+TEST(SingleNodeClock, FollowsAStepUnlessThatIsDisabled) {
+  for (const bool enabled : {true, false}) {
+    server::ReplicaOptions options;
+    options.auto_clock_reset = enabled;
+    OneNode node(options);
+    node.set_wall_back_ms(-kDayMs);
+    for (int i = 0; i < 120; ++i) {
+      node.pass_ms(100);
+      node.settle();
+    }
+    EXPECT_EQ(node.replica().state().unix_epoch(), enabled ? -kDayMs : 0);
+  }
 }
 
 class ClockReset : public ClusterTime, public testing::WithParamInterface<int64_t> {

@@ -1,4 +1,5 @@
 // Slots move from s to t, with a fault or a client at each step (docs/internals/shards.md).
+#include "server/replica/format/side_message.h"
 #include "tests/unit/server/shard/shards_fixture.h"
 
 namespace raftkv::test {
@@ -652,6 +653,28 @@ TEST_F(MovingTtls, OnlyTheSourceDecidesThatAKeyOrFieldHasExpired) {
   moving.finish();
   EXPECT_EQ(ask(t, "GET {b}k"), bulk("2"));
   EXPECT_EQ(ask(t, "HGET {b}hash f"), bulk("2"));
+}
+
+TEST_F(MovingTtls, TheTargetFollowsAStepOfItsClocksOnlyAfterTheImport) {
+  Move moving(*this, s, t);
+  moving.copy();
+  t.node.set_wall_back_ms(-3'600'000);
+  const auto run_12_seconds = [&] {
+    for (int i = 0; i < 12; ++i) {
+      std::string report(1, static_cast<char>(server::SideMessageType::kWallClock));
+      put_varint(report, t.node.now_ms() * 1000);
+      t.node.replica().step({.from = 2, .to = 1, .body = raft::SideMessage{report}});
+      run_ms(1000, 100);
+      if (!t.serves_b()) moving.copy();  // an idle import would be aborted
+    }
+  };
+  run_12_seconds();
+  EXPECT_THAT(ask(t, "RAFT.RESETCLOCK CONFIRM"), StartsWith("-TRYAGAIN slots are moving"));
+  ask(s, "SET {b}lock me PX 60000");
+  moving.finish();
+  run_12_seconds();
+  EXPECT_EQ(t.state().unix_epoch(), -3'600'000);
+  EXPECT_EQ(ask(t, "GET {b}lock"), bulk("me"));
 }
 
 TEST_F(MovingTtls, AWriteThatFindsItsKeyDueAtTheSourceDeletesItAtTheTarget) {
