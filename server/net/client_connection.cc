@@ -2,7 +2,6 @@
 
 #include <glog/logging.h>
 
-#include <sys/ioctl.h>
 #include <algorithm>
 #include <utility>
 
@@ -10,7 +9,6 @@
 #include "base/prefetch.h"
 #include "resp/peek_keys.h"
 #include "server/command/core/command.h"
-#include "server/command/core/local_text.h"
 #include "server/command/pubsub/subscriptions.h"
 
 namespace raftkv::server {
@@ -36,21 +34,6 @@ constexpr uint8_t kDeclinedMoves = 2;
 constexpr size_t kQueuedInputBytes = size_t{64} << 10;
 // Any command may take this much, so that small ones still run when the memory for clients is full.
 constexpr size_t kAllowanceMin = size_t{1} << 20;
-
-// The bytes that the kernel holds for the socket, in both directions.
-size_t queued_bytes(int socket) {
-  int received = 0;
-  int unsent = 0;
-  if (ioctl(socket, FIONREAD, &received) != 0 || ioctl(socket, TIOCOUTQ, &unsent) != 0) return 0;
-  return static_cast<size_t>(received) + static_cast<size_t>(unsent);
-}
-
-// The client's origin for load shedding (source_of()). For a proxied client it comes from the
-// client's own address, not from that of the proxying node.
-uint64_t source_of_client(const ClientState& client) {
-  const auto address = numeric_address(std::string(split_address(client.address).host), 0);
-  return address ? source_of(*address) : 0;
-}
 
 // True for BLPOP and its relatives, outside of a transaction.
 bool would_pop(const ClientState& client, Args args) {
@@ -93,9 +76,9 @@ void ClientConnection::start(RequestSink* sink) {
   RAFTKV_CHECK(sink_ == nullptr && sink != nullptr, "a connection is started once, with a sink");
   sink_ = sink;
   anonymous_since_ms_ = received_ms_ = uv_now(context_.loop);
-  logged_in_ = sink->state().authenticated;
+  on_login();
   if (!logged_in_) {
-    context_.not_logged_in.push(*this, source_of_client(sink->state()));
+    context_.not_logged_in.push(*this, source_of_formatted(address()));
     account_memory();
   }
   stream_->set_reading(true);
@@ -292,7 +275,9 @@ bool ClientConnection::execute_next(std::string_view& input) {
 
 void ClientConnection::on_login() {
   logged_in_ = sink_->state().authenticated;
-  if (logged_in_) context_.not_logged_in.remove(*this);
+  if (!logged_in_) return;
+  context_.not_logged_in.remove(*this);
+  if (route_ == ClientRoute::kProxied) multiplexed_.report_login();
 }
 
 void ClientConnection::end_pause_after_guess(uint64_t now_ms) {
@@ -539,6 +524,12 @@ void ClientConnection::kill() {
   killed_ = true;
   if (sink_ != nullptr) sink_->stop_blocking();
   mark_dirty();
+}
+
+void ClientConnection::shed(std::string_view reply) {
+  const DuplexStream::Piece piece = DuplexStream::piece(reply);
+  if (!reply.empty()) stream_->try_write({&piece, 1});
+  close();
 }
 
 void ClientConnection::close() {

@@ -33,7 +33,7 @@
 
 namespace raftkv::server {
 
-class ClientConnection final : public SessionOwner, private DuplexStream::Owner {
+class ClientConnection final : public SessionOwner, public Stranger, private DuplexStream::Owner {
  public:
   ClientConnection(ConnectionContext& context, uint64_t id, ClientRoute route);
   ClientConnection(const ClientConnection&) = delete;
@@ -82,6 +82,10 @@ class ClientConnection final : public SessionOwner, private DuplexStream::Owner 
   ClientRoute route() const { return route_; }
   uint64_t id() const { return id_; }
   const ClientState& state() const { return sink_->state(); }
+
+  const std::string& address() const override { return state().address; }
+  size_t bytes_before_login() const override { return memory_.before_login; }
+  void shed(std::string_view reply) override;
 
   void output_ready() override { mark_dirty(); }
   void may_resume() override;

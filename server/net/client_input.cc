@@ -12,8 +12,6 @@ constexpr size_t kTurnBytesMax = size_t{1} << 20;
 // The limit once the turn's time is over. It is not 0, because sockets are reported in the same
 // order in each turn, and the last ones would never be read.
 constexpr size_t kLateTurnBytesMax = size_t{16} << 10;
-// The limit for a connection that has not logged in.
-constexpr size_t kLoginReadBytes = size_t{4} << 10;
 // A large request stops waiting for memory once no large input buffer was freed for this time.
 constexpr uint64_t kMemoryWaitMs = 1000;
 // After such a wait has timed out, no request waits for memory for this time. Otherwise stalled
@@ -41,7 +39,7 @@ size_t ClientInput::allowance(bool logged_in) {
   if (std::exchange(turn_, context_.turn) != context_.turn) turn_bytes_ = 0;
   size_t limit = kTurnBytesMax;
   if (!logged_in) {
-    limit = kLoginReadBytes;
+    limit = Stranger::kReadBytes;
   } else if (context_.turn_is_over()) {
     // The bytes of a long argument are not parsed, so they cost little.
     limit = std::clamp(parser_.bytes_needed(), kLateTurnBytesMax, kTurnBytesMax);

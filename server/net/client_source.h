@@ -21,6 +21,7 @@ struct ClientSource {
   bool password_required = false;  // by that node, if it proxies the client
   std::string certificate_name{};  // tls::Stream::verified_name(), as that node has found it
   ClientChannel channel = ClientChannel::kTrusted;
+  bool wants_login_report = false;  // that node asks for MultiplexedStream::report_login()
 };
 
 // Whether the other end of a connection is the client, or a node that proxies it.

@@ -115,7 +115,7 @@ struct ConnectionContext {
   bool output_is_scarce = false;   // unsent replies take memory that other clients need
   DirtyConnections dirty;
   FairQueue<ClientConnection> overload_queue;
-  ShedQueue<ClientConnection> not_logged_in;
+  ShedQueue<Stranger> not_logged_in;
 };
 
 // "id=7 addr=127.0.0.1:51234 name=worker"

@@ -35,6 +35,8 @@ class DuplexStream {
     virtual void preview(std::span<const std::string_view> /*inputs*/) const {}
     // At a relay: the memory for received bytes that the owner could not pass on yet.
     virtual size_t kept_bytes() const { return 0; }
+    // At a relay: the server has called MultiplexedStream::report_login().
+    virtual void on_login_reported() {}
     // The buffered input of a MultiplexedStream has changed.
     virtual void on_buffered() {}
     // The other end of a MultiplexedStream has taken bytes, and buffered_output() may have changed.

@@ -218,27 +218,26 @@ bool ClientListener::Impl::has_room() {
 
 // Closes a connection that has not logged in, in favour of a new one.
 void ClientListener::Impl::drop_one_not_logged_in() {
-  ClientConnection& connection = context_.not_logged_in.pop();
+  Stranger& stranger = context_.not_logged_in.pop();
   LOG_EVERY_T(WARNING, 60) << "too many unauthenticated connections; closing some of them, "
-                           << "including " << connection.state().address;
+                           << "including " << stranger.address();
   ++context_.stats->connections_rejected;
-  send_refusal(connection, kTooManyClients);
-  connection.close();
+  stranger.shed(kTooManyClients);
 }
 
 // Large connections go first. Otherwise a few of them would get all the small ones of a busier
 // address closed.
 void ClientListener::Impl::shed_not_logged_in(size_t bytes_max) {
-  std::vector<ClientConnection*> large;
-  for (const auto& [id, connection] : clients_) {
-    if (connection->memory().before_login > kLargeStrangerBytes) large.push_back(&*connection);
+  std::vector<Stranger*> large;
+  for (Stranger* stranger : context_.not_logged_in.all()) {
+    if (stranger->bytes_before_login() > kLargeStrangerBytes) large.push_back(stranger);
   }
-  std::ranges::sort(large, {}, [](const auto* one) { return one->memory().before_login; });
+  std::ranges::sort(large, {}, &Stranger::bytes_before_login);
   for (; !large.empty() && context_.memory.before_login > bytes_max; large.pop_back()) {
-    LOG_EVERY_T(WARNING, 60) << "client " << large.back()->state().address
+    LOG_EVERY_T(WARNING, 60) << "client " << large.back()->address()
                              << " closed: it used too much memory before authentication";
     ++context_.stats->connections_rejected;
-    large.back()->close();
+    large.back()->shed("");
   }
   while (context_.memory.before_login > bytes_max) drop_one_not_logged_in();
 }
@@ -307,7 +306,7 @@ void ClientListener::Impl::serve_proxied(Multiplexer& proxy, uint64_t stream, in
                                          const ClientSource& source) {
   if (stopping_) return;
   auto made = std::make_unique<ClientConnection>(context_, ++last_id_, ClientRoute::kProxied);
-  made->multiplexed().accept(proxy, stream);
+  made->multiplexed().accept(proxy, stream, source.wants_login_report);
   ClientState state = standalone_state(source, descriptor);
   state.proxied = true;
   register_connection(std::move(made), std::move(state), &source, open_session_);
@@ -346,9 +345,9 @@ void ClientListener::Impl::register_connection(std::unique_ptr<ClientConnection>
     drop_one_not_logged_in();
 }
 
-// The limit for connections that have not logged in. A proxying node can't tell which of its
-// clients have, so for the standalone port the limit keeps a quarter of that node's client slots
-// free, assuming that it has as many as this node.
+// The limit for connections that have not logged in. A proxying node of release 1.1 cannot tell
+// which of its clients have, so for the standalone port the limit keeps a quarter of that node's
+// client slots free, assuming that it has as many as this node.
 size_t ClientListener::Impl::not_logged_in_max(bool standalone_port) const {
   const size_t clients_max = context_.options.clients_max;
   const size_t limit = std::max(kNotLoggedInLimitMin, clients_max / 2);
@@ -580,6 +579,15 @@ bool ClientListener::password_required() const {
 }
 void ClientListener::release_proxy_slot() {
   impl_->release_proxy_slot();
+}
+void ClientListener::add_stranger(Stranger& stranger) {
+  impl_->context().not_logged_in.push(stranger, source_of_formatted(stranger.address()));
+}
+void ClientListener::remove_stranger(Stranger& stranger) {
+  impl_->context().not_logged_in.remove(stranger);
+}
+void ClientListener::count_stranger_bytes(size_t before, size_t now) {
+  impl_->context().memory.before_login += now - before;
 }
 void ClientListener::resume() {
   impl_->resume();

@@ -21,6 +21,7 @@
 #include "server/net/client_options.h"
 #include "server/net/client_source.h"
 #include "server/net/multiplexer.h"
+#include "server/net/shed_queue.h"
 #include "server/net/tls_policy.h"
 #include "server/session/request_sink.h"
 
@@ -70,6 +71,11 @@ class ClientListener {
   std::string_view reserve_proxy_slot(bool from_loopback);
   // Frees a slot that reserve_proxy_slot() has reserved.
   void release_proxy_slot();
+  // Applies the limits for strangers to such a client, until it is removed.
+  void add_stranger(Stranger& stranger);
+  void remove_stranger(Stranger& stranger);
+  // Call it whenever Stranger::bytes_before_login() changes. That begins and must end at 0.
+  void count_stranger_bytes(size_t before, size_t now);
   bool password_required() const;
 
   // Executes the commands that had to wait and can run now, because may_resume() was called or

@@ -99,7 +99,11 @@ bool Multiplexer::dispatch(const Received& record) {
   switch (type) {
     case Record::kAccept:
       if (!stream.stop_opening()) return false;
+      stream.reports_login_ = number != 0;
       stream.owner_->on_connected(0);
+      return true;
+    case Record::kLogin:
+      stream.owner_->on_login_reported();
       return true;
     case Record::kData:
       return stream.on_data(bytes);
@@ -215,9 +219,14 @@ void MultiplexedStream::open(Multiplexer& multiplexer, std::string_view descript
   multiplexer.batch_.append(description);
 }
 
-void MultiplexedStream::accept(Multiplexer& multiplexer, uint64_t id) {
+void MultiplexedStream::accept(Multiplexer& multiplexer, uint64_t id, bool reports_login) {
   attach(multiplexer, id);
-  multiplexer.put(Multiplexer::Record::kAccept, id_);
+  reports_login_ = reports_login;
+  multiplexer.put(Multiplexer::Record::kAccept, id_, reports_login ? 1 : 0);
+}
+
+void MultiplexedStream::report_login() {
+  if (reports_login_ && !closing_ && !hung_up_) multiplexer_->put(Multiplexer::Record::kLogin, id_);
 }
 
 void MultiplexedStream::attach(Multiplexer& multiplexer, uint64_t id) {

@@ -89,8 +89,8 @@ class Multiplexer {
   friend class MultiplexedStream;
 
   enum class Record : uint8_t {
-    kOpen = 1,  // with a description of the client
-    kAccept = 2,
+    kOpen = 1,    // with a description of the client
+    kAccept = 2,  // 1 if a kLogin will follow the login, otherwise 0
     kData = 3,
     kCredit = 4,   // this many more bytes may be sent
     kStalled = 5,  // the relay's client does not read, which costs it this many bytes of memory
@@ -98,6 +98,7 @@ class Multiplexer {
     kClose = 7,    // like kEnd, and no more data are read
     kReset = 8,    // like kClose, and unread data are dropped
     kPending = 9,  // the relay's memory for input that it can't pass on yet, in bytes
+    kLogin = 10,   // the client has logged in
   };
 
   struct Received {
@@ -144,8 +145,13 @@ class MultiplexedStream final : public DuplexStream {
   // Attaches the stream, which may be used at once. Owner::on_connected() tells whether the other
   // end has accepted it.
   void open(Multiplexer& multiplexer, std::string_view description);
-  // Attaches the stream, in Carrier::on_open().
-  void accept(Multiplexer& multiplexer, uint64_t id);
+  // Attaches the stream, in Carrier::on_open(). Set `reports_login` only if the relay has asked for
+  // it: up to release 1.1, a relay treats the report as a protocol error.
+  void accept(Multiplexer& multiplexer, uint64_t id, bool reports_login = false);
+  // At both ends, once the stream is accepted: the argument of accept().
+  bool reports_login() const { return reports_login_; }
+  // At the server: tells the relay that the client has logged in, if reports_login().
+  void report_login();
   // True until Owner::on_closed(). Then the stream may be attached again. While it is not attached,
   // only close() and reset() may be called, which do nothing.
   bool is_attached() const { return multiplexer_ != nullptr; }
@@ -201,6 +207,7 @@ class MultiplexedStream final : public DuplexStream {
   Multiplexer* multiplexer_ = nullptr;
   uint64_t id_ = 0;
   bool opening_ = false;
+  bool reports_login_ = false;
   bool scheduled_ = false;  // in Multiplexer::due_
   bool hung_up_ = false;
   bool closing_ = false;

@@ -4,6 +4,9 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/tls/stream.h"
+#include "server/net/shed_queue.h"
+#include "server/net/sockets.h"
 
 namespace raftkv::server {
 namespace {
@@ -25,6 +28,11 @@ Relay::Relay(uv_loop_t* loop, std::span<char> buffer, Owner& owner)
       to_server_(client_, server_, buffer, *this),
       to_client_(server_, client_, buffer, *this) {}
 
+size_t Relay::measure_memory() const {
+  return queued_bytes(client_.socket().descriptor()) + to_client_.kept_bytes() +
+         server_.buffered_input() + (client_.tls() != nullptr ? client_.tls()->memory() : 0);
+}
+
 OpenSocket Relay::take_client() {
   RAFTKV_CHECK(state_ == State::kWaiting, "bytes of this client may be elsewhere");
   OpenSocket socket = client_.detach();
@@ -34,7 +42,7 @@ OpenSocket Relay::take_client() {
 
 void Relay::refuse(std::string_view words) {
   const ByteStream::Piece piece = ByteStream::piece(words);
-  client_.try_write({&piece, 1});
+  if (!words.empty() && !has_forwarded_ && !client_.is_closing()) client_.try_write({&piece, 1});
   close();
 }
 
@@ -52,6 +60,7 @@ void Relay::accept(Multiplexer& server, uint64_t id) {
 
 void Relay::on_answer(int status) {
   if (status != 0) return server_.close();
+  if (!server_.reports_login() && !client_.certificate_name().empty()) log_in();
   start();
   owner_.on_opened(*this, true);
 }
@@ -62,6 +71,12 @@ void Relay::start() {
   to_server_.start();
 }
 
+// A server of release 1.1 or older does not report logins. Its client counts as logged in as soon
+// as it might be, by a certificate or a request, so that no user is ever shed.
+void Relay::log_in() {
+  if (std::exchange(stranger_, false)) owner_.on_login(*this);
+}
+
 // --- the conversation -------------------------------------------------------------------------
 
 // Requests for which the server has no room stay in the kernel. Some must be read anyway, because
@@ -69,11 +84,24 @@ void Relay::start() {
 std::span<char> Relay::Side::space() {
   const std::span<char> all = input_.space();
   if (!is_client() || relay_.state_ != State::kForwarding) return all;
-  return all.first(std::clamp(relay_.server_.room(), kRelayReadBytesMin, all.size()));
+  const size_t room = std::clamp(relay_.server_.room(), kRelayReadBytesMin, all.size());
+  return all.first(std::min(room, relay_.read_allowance()));
+}
+
+size_t Relay::read_allowance() {
+  if (!stranger_) return SIZE_MAX;
+  const uint64_t now = uv_now(client_.loop());  // constant during a turn's reads
+  if (std::exchange(turn_ms_, now) != now) turn_bytes_ = 0;
+  return Stranger::kReadBytes - turn_bytes_;
 }
 
 void Relay::Side::on_received(size_t bytes) {
   relay_.awaits_reply_ = is_client();
+  if (is_client()) {
+    relay_.has_forwarded_ = true;
+    relay_.turn_bytes_ += bytes;
+    if (!relay_.server_.reports_login()) relay_.log_in();
+  }
   if (relay_.state_ == State::kEnding) relay_.end_requests();
   input_.received(bytes);
 }
@@ -94,7 +122,12 @@ void Relay::target_failed(Pump& pump) {
   if (state_ == State::kClosed) return;
   if (&pump == &to_client_) return reset();
   // Replies that the server has sent before it ended are still to be read.
-  to_server_.drop_rest();
+  drop_requests();
+}
+
+// A stranger's input is left unread: even dropping it costs CPU time.
+void Relay::drop_requests() {
+  stranger_ ? to_server_.pause() : to_server_.drop_rest();
 }
 
 void Relay::end(uint64_t quiet_ms) {
@@ -124,7 +157,7 @@ void Relay::close_gracefully() {
   // Start the timer for check(), because the client may never close its side.
   owner_.watch();
   client_.end_output();
-  if (!client_input_ended_) to_server_.drop_rest();
+  if (!client_input_ended_) drop_requests();
 }
 
 bool Relay::check() {
@@ -141,7 +174,7 @@ bool Relay::check() {
       return true;
     case State::kLingering:
       if (now - since_ms_ >= kRelayLingerMs || client_input_ended_) {
-        if (!to_client_.busy() || quiet_ms >= kRelayStallMs) close();
+        if (stranger_ || !to_client_.busy() || quiet_ms >= kRelayStallMs) close();
       }
       return true;
     case State::kWaiting:
@@ -169,6 +202,10 @@ void Relay::reset() {
 
 void Relay::close() {
   state_ = State::kClosed;
+  // The kernel would keep a stranger's unread replies for minutes, outside of any limit.
+  if (stranger_ && has_forwarded_ &&
+      queued_bytes(client_.socket().descriptor()) > Stranger::kReadBytes)
+    client_.reset();
   client_.close();
   server_.close();
 }

@@ -23,6 +23,8 @@ class Relay final : private Pump::Owner {
     virtual ~Owner() = default;
     // The result of open(). If the server has not accepted the client, the relay waits again.
     virtual void on_opened(Relay& /*relay*/, bool /*accepted*/) {}
+    // After await_login(): the client is no longer a stranger.
+    virtual void on_login(Relay& /*relay*/) {}
     // Requests frequent calls of check().
     virtual void watch() {}
     // The last call: the relay may be deleted.
@@ -37,7 +39,14 @@ class Relay final : private Pump::Owner {
   // The caller connects this first, or else calls close(). The relay waits then, and does not read.
   ByteStream& client() { return client_; }
 
+  bool is_stranger() const { return stranger_; }
+  // The memory that the connection takes on this machine, including the kernel's buffers.
+  size_t measure_memory() const;
+
   // --- while it waits
+  bool is_waiting() const { return state_ == State::kWaiting; }
+  // Treats the client as a Stranger until the server reports its login.
+  void await_login() { stranger_ = true; }
   // Asks the server to take the client. The client is read only after it has, so until then another
   // server may be asked instead.
   void open(Multiplexer& server, std::string_view description);
@@ -47,10 +56,10 @@ class Relay final : private Pump::Owner {
   void accept(Multiplexer& server, uint64_t id);
   // Takes the connection out, and closes the relay.
   OpenSocket take_client();
-  // Tries once to send the text, and closes the relay. It does not wait, because many clients may
-  // be refused at a time.
-  void refuse(std::string_view words);
 
+  // Tries once to send the text, and closes the relay. It does not wait, because many clients may
+  // be refused at a time. The text is omitted if the server may have executed a request.
+  void refuse(std::string_view words);
   // Lets the server answer the requests that it has, and close the stream. The relay stops waiting
   // when nothing has come for `quiet_ms`. Cancels an open() in flight.
   void end(uint64_t quiet_ms);
@@ -80,6 +89,7 @@ class Relay final : private Pump::Owner {
    private:
     bool is_client() const { return this == &relay_.client_side_; }
     void on_connected(int status) override { relay_.on_answer(status); }
+    void on_login_reported() override { relay_.log_in(); }
     std::span<char> space() override;
     size_t kept_bytes() const override { return input_.kept_bytes(); }
     void on_received(size_t bytes) override;
@@ -97,6 +107,9 @@ class Relay final : private Pump::Owner {
 
   void on_answer(int status);
   void start();
+  void log_in();
+  size_t read_allowance();
+  void drop_requests();
   void end_requests();
   void reset();
   void on_stream_closed();
@@ -109,6 +122,10 @@ class Relay final : private Pump::Owner {
   bool always_lingers_ = true;  // also if the server has closed, and not only ended its output
   bool client_closed_ = false;  // its stream has called on_closed()
   bool awaits_reply_ = false;   // the client has sent bytes, and the server none since then
+  bool has_forwarded_ = false;  // the client has sent anything
+  bool stranger_ = false;
+  uint64_t turn_ms_ = 0;   // loop time at which a stranger was last read
+  size_t turn_bytes_ = 0;  // read from the client since then
 
   Side client_side_;
   Side server_side_;

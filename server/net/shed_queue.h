@@ -4,12 +4,31 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <ranges>
 #include <set>
+#include <string>
+#include <string_view>
 #include <unordered_map>
 
 #include "base/check.h"
 
 namespace raftkv::server {
+
+// A client that has not logged in, whether this node serves it or proxies it. All strangers share
+// the limits of one ClientListener.
+class Stranger {
+ public:
+  // The most that is read from a stranger in one turn.
+  static constexpr size_t kReadBytes = size_t{4} << 10;
+
+  virtual ~Stranger() = default;
+  virtual const std::string& address() const = 0;
+  // Its part of ClientMemory::before_login.
+  virtual size_t bytes_before_login() const = 0;
+  // Closes the connection, and frees its slot and its memory at once. `reply` may be empty, and is
+  // sent only if that is possible without waiting.
+  virtual void shed(std::string_view reply) = 0;
+};
 
 // The next to close is the oldest connection of the source (see source_of()) with the most
 // connections. So whoever opens too many loses their own. An attacker with as many addresses as
@@ -35,6 +54,8 @@ class ShedQueue {
 
   size_t size() const { return positions_.size(); }
   bool empty() const { return positions_.empty(); }
+  // Pointers to all connections, in no particular order.
+  auto all() const { return std::views::keys(positions_); }
   // The next connection to close. The queue must not be empty.
   Connection& next() const {
     RAFTKV_CHECK(!empty(), "there is a connection to close");
@@ -78,7 +99,7 @@ class ShedQueue {
     }
   }
 
-  std::unordered_map<const Connection*, Position> positions_;
+  std::unordered_map<Connection*, Position> positions_;
   std::map<uint64_t, ByAge> sources_;  // not hashed, because an attacker chooses the keys
   std::set<Rank> ranks_;
   uint64_t pushed_ = 0;

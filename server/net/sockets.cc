@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <netdb.h>
 #include <netinet/in.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/un.h>
 #include <unistd.h>
@@ -15,6 +16,7 @@
 
 #include "base/address.h"
 #include "base/descriptor.h"
+#include "server/command/core/local_text.h"
 
 namespace raftkv::server {
 namespace {
@@ -185,6 +187,18 @@ Result<> bind_unix_socket(int socket, const std::string& path, uint32_t mode) {
   }
   if (errno != EADDRINUSE) return std::unexpected(std::strerror(errno));
   return std::unexpected("another process is listening on this path, or the file is not a socket");
+}
+
+uint64_t source_of_formatted(const std::string& address) {
+  const auto parsed = numeric_address(std::string(split_address(address).host), 0);
+  return parsed ? source_of(*parsed) : 0;
+}
+
+size_t queued_bytes(int socket) {
+  int received = 0;
+  int unsent = 0;
+  if (ioctl(socket, FIONREAD, &received) != 0 || ioctl(socket, TIOCOUTQ, &unsent) != 0) return 0;
+  return static_cast<size_t>(received) + static_cast<size_t>(unsent);
 }
 
 void ignore_sigpipe() {

@@ -22,6 +22,10 @@ bool is_loopback(const sockaddr_storage& address);
 // A number for the origin of a connection: the IPv4 address, or the first 64 bits of an IPv6
 // address. (A machine can choose the other 64 bits freely, so they don't tell clients apart.)
 uint64_t source_of(const sockaddr_storage& address);
+// The same for a result of format_address(); 0 for a unix socket.
+uint64_t source_of_formatted(const std::string& address);
+// The bytes that the kernel holds for the socket, in both directions.
+size_t queued_bytes(int socket);
 
 // An address given in numbers ("10.0.0.1", "::1"); nothing if it is a name.
 std::optional<sockaddr_storage> numeric_address(const std::string& host, uint16_t port);

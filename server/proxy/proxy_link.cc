@@ -25,6 +25,7 @@ enum SourceTag : uint8_t {
   kSourcePasswordRequired = 4,
   kSourceCertificateName = 5,
   kSourceChannel = 6,
+  kSourceWantsLoginReport = 7,
 };
 
 }  // namespace
@@ -37,6 +38,7 @@ std::string encode_client_source(const ClientSource& source) {
   put_field(out, kSourcePasswordRequired, static_cast<uint8_t>(source.password_required));
   put_field(out, kSourceCertificateName, source.certificate_name);
   put_field(out, kSourceChannel, std::to_underlying(source.channel));
+  if (source.wants_login_report) put_field(out, kSourceWantsLoginReport, uint8_t{1});
   return out;
 }
 
@@ -57,6 +59,7 @@ std::optional<ClientSource> decode_client_source(std::string_view bytes) {
   source.from_loopback = from_loopback != 0;
   source.password_required = password_required != 0;
   source.channel = std::min(ClientChannel{channel}, ClientChannel::kPlain);
+  source.wants_login_report = fields->has(kSourceWantsLoginReport);
   return source;
 }
 

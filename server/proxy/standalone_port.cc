@@ -107,7 +107,7 @@ void StandalonePort::accept(ListeningSocket& listener, int status) {
   auto made = std::make_unique<Relay>(loop_, std::span(buffer_.get(), Pump::kBufferBytes),
                                       static_cast<Relay::Owner&>(*this));
   Relay& relay = *made;
-  Entry& entry = proxies_[&relay];
+  Entry& entry = proxies_.try_emplace(&relay, *this).first->second;
   entry.relay = std::move(made);
   if (relay.client().accept(listener) != 0) return relay.close();
   relay.client().socket().set_tcp_options(clients_.options().keepalive_s);
@@ -117,6 +117,10 @@ void StandalonePort::accept(ListeningSocket& listener, int status) {
   const std::string_view why = clients_.reserve_proxy_slot(entry.source.from_loopback);
   if (!why.empty()) return relay.refuse(why);
   entry.has_slot = true;
+  if (clients_.password_required()) {
+    relay.await_login();
+    clients_.add_stranger(entry);
+  }
   waiting_.push_back(&relay);
   watch();
   serve_waiting();
@@ -158,12 +162,15 @@ void StandalonePort::serve_waiting() {
     waiting_.pop_front();
     ClientSource source = entry.source;
     source.password_required = clients_.password_required();
+    source.wants_login_report = entry.relay->is_stranger();
     link_->pass_on(*entry.relay, source);
   }
 }
 
 void StandalonePort::serve_waiting_locally() {
-  for (Relay* relay : std::exchange(waiting_, {})) {
+  while (!waiting_.empty()) {  // serving one client may shed another
+    Relay* const relay = waiting_.front();
+    waiting_.pop_front();
     Entry& entry = proxies_.at(relay);
     release_slot(entry);
     clients_.serve_standalone(relay->take_client(), entry.source);
@@ -309,6 +316,7 @@ void StandalonePort::check() {
   if (now - slow_tick_ms_ >= kSlowTickMs) {
     slow_tick_ms_ = now;
     drop_hung_up();
+    measure_strangers();
     dial_leader();
   }
   serve_waiting();
@@ -348,9 +356,37 @@ void StandalonePort::drop_hung_up() {
   }
 }
 
+// --- strangers --------------------------------------------------------------------------------
+
+// Clients that wait for a leader are not counted: they have had no chance to log in, and during a
+// failover they are all the clients.
+void StandalonePort::measure_strangers() {
+  for (auto& [relay, entry] : proxies_) {
+    if (!entry.has_slot || !relay->is_stranger() || relay->is_waiting()) continue;
+    const size_t bytes = relay->measure_memory();
+    clients_.count_stranger_bytes(std::exchange(entry.stranger_bytes, bytes), bytes);
+  }
+}
+
+void StandalonePort::on_login(Relay& relay) {
+  forget_stranger(proxies_.at(&relay));
+}
+
+void StandalonePort::forget_stranger(Entry& entry) {
+  clients_.count_stranger_bytes(std::exchange(entry.stranger_bytes, 0), 0);
+  clients_.remove_stranger(entry);
+}
+
+void StandalonePort::shed(Entry& entry, std::string_view reply) {
+  if (entry.relay->is_waiting()) std::erase(waiting_, entry.relay.get());
+  release_slot(entry);
+  entry.relay->refuse(reply);
+}
+
 // --- the end ----------------------------------------------------------------------------------
 
 void StandalonePort::release_slot(Entry& entry) {
+  forget_stranger(entry);
   if (std::exchange(entry.has_slot, false)) clients_.release_proxy_slot();
 }
 

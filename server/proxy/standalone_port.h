@@ -92,14 +92,22 @@ class StandalonePort final : private Relay::Owner, private ProxyLink::Owner {
   uint16_t port() const { return listeners_.empty() ? 0 : listeners_.front().port(); }
 
  private:
-  struct Entry {
+  struct Entry final : Stranger {
+    explicit Entry(StandalonePort& its_port) : port(its_port) {}
+    const std::string& address() const override { return source.address; }
+    size_t bytes_before_login() const override { return stranger_bytes; }
+    void shed(std::string_view reply) override { port.shed(*this, reply); }
+
+    StandalonePort& port;
     std::unique_ptr<Relay> relay;
     ClientSource source;
     uint64_t accepted_ms = 0;
+    size_t stranger_bytes = 0;
     bool has_slot = false;  // of ClientListener::reserve_proxy_slot()
   };
 
   void on_opened(Relay& relay, bool accepted) override;
+  void on_login(Relay& relay) override;
   void watch() override;
   void gone(Relay& relay) override;
   void on_client(ProxyLink& link, uint64_t stream, const ClientSource& source) override;
@@ -118,6 +126,9 @@ class StandalonePort final : private Relay::Owner, private ProxyLink::Owner {
   bool has_waited_too_long(const Entry& entry) const;
   void give_up(Relay& relay);
   void drop_hung_up();
+  void measure_strangers();
+  void forget_stranger(Entry& entry);
+  void shed(Entry& entry, std::string_view reply);
   void release_slot(Entry& entry);
   void check();
   void finish_if_stopped();

@@ -119,6 +119,7 @@ TEST_F(MultiplexerTest, TheRecordsAreThoseOfTheFirstRelease) {
   client.send("request");
   client.stream.report_pending_input(1 << 20);
   client.stream.end_output();
+  server_.streams.back().stream.report_login();  // the relay has not asked for it
   server_.streams.back().send("reply");
   settle();
   client.stream.set_reading(true);

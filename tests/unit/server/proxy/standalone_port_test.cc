@@ -173,6 +173,48 @@ TEST_F(ProxyTest, RepliesThatWaitAtTheNodeCountForTheLeadersLimit) {
   EXPECT_TRUE(until([&] { return places_[2].single->proxied() == 0; }));
 }
 
+TEST_F(ProxyTest, AFullNodeShedsStrangersAndKeepsUsers) {
+  for (auto& [id, place] : places_) place.host.require_password("secret");
+  places_[2].clients->options().clients_max = 3;
+  lead(1, 5);
+  Socket& user = connect(2);
+  user.send(request({"AUTH"}));
+  ASSERT_TRUE(until([&] { return !std::exchange(user.incoming, {}).empty(); }));
+  Socket& talker = connect(2);
+  talker.send(request({"ECHO", "hello"}));
+  ASSERT_TRUE(answers(talker, bulk("hello")));
+  Socket& silent = connect(2);
+  for (Socket* client : {&connect(2), &connect(2), &user}) {
+    client->send(request({"ECHO", "hello"}));
+    EXPECT_TRUE(answers(*client, bulk("hello")));
+  }
+  ASSERT_TRUE(until([&] { return talker.ended && silent.ended; }));
+  EXPECT_EQ(silent.incoming, "-ERR max number of clients reached\r\n");
+  EXPECT_EQ(talker.incoming, "") << "the leader may have executed a request of this client";
+}
+
+TEST_F(ProxyTest, AFullNodeShedsStrangersThatWaitForALeader) {
+  places_[2].host.require_password("secret");
+  places_[2].clients->options().clients_max = 1;
+  Socket& first = connect(2);
+  Socket& second = connect(2);
+  ASSERT_TRUE(until([&] { return first.ended; }));
+  lead(2, 5);
+  second.send(request({"ECHO", "hello"}));
+  EXPECT_TRUE(answers(second, bulk("hello")));
+}
+
+TEST_F(ProxyTest, RepliesThatStrangersLeaveInTheKernelCountForTheNodesLimit) {
+  for (auto& [id, place] : places_) place.host.require_password("secret");
+  places_[2].clients->options().buffer_bytes_max = 4 << 20;  // a quarter is for strangers
+  lead(1, 5);
+  for (int i = 0; i < 20; ++i) connect(2).reading = false;
+  ASSERT_TRUE(until([&] { return places_[1].world.sinks.size() == 20; }));
+  for (ScriptedSink* sink : places_[1].world.sinks) sink->produce(500'000);
+  EXPECT_TRUE(until([&] { return places_[2].single->proxied() < 10; }));
+  EXPECT_EQ(places_[1].stats.connections_rejected, 0u);
+}
+
 TEST_F(ProxyTest, TheNodeKeepsNoRepliesForAStrangerWhoHasLeft) {
   lead(1, 5);
   places_[1].host.require_password("secret");
