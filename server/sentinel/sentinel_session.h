@@ -29,6 +29,7 @@ class SentinelSession final : public RequestSink, public Subscriber {
   resp::Protocol push_protocol() const override { return state_.protocol; }
   void push(PushMessage& message) override;
   void disconnect() override;
+  bool is_closing() const override { return state_.close_after_reply; }
 
  private:
   SentinelSession(Sentinel& sentinel, Host& host, SessionOwner& owner, ClientState state);

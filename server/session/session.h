@@ -57,6 +57,7 @@ class Session final : public RequestSink, public Subscriber {
   resp::Protocol push_protocol() const override { return transaction_.client_protocol(); }
   void push(PushMessage& message) override;
   void disconnect() override;
+  bool is_closing() const override { return state_.close_after_reply; }
   bool blocked() const override;
   bool user_is_changing() const override;
   bool watched_key_changed() const override { return transaction_.watches().broken(); }

@@ -138,7 +138,7 @@ void Tracking::forget(Keys::iterator at, uint64_t by) {
 }
 
 void Tracking::changed(std::string_view key, uint64_t by) {
-  if (!prefixes_.empty()) record_for_prefixes(key, by);
+  if (!prefixes_.empty() && ns_left_ != 0) record_for_prefixes(key, by);
   const auto at = keys_.find(key);
   if (at != keys_.end()) forget(at->second, by);
 }
@@ -147,6 +147,7 @@ void Tracking::record_for_prefixes(std::string_view key, uint64_t by) {
   // One entry may change a million keys, and each may have many prefixes.
   constexpr size_t kChangedBytesMax = size_t{4} << 20;
   const auto lengths = prefix_tree_.matching_prefix_lengths(key);
+  if (!spend(lengths.size())) return;
   if (key.size() * lengths.size() > kChangedBytesMax) {
     // A copy for each prefix could take all memory, so the clients of all get one message now.
     Prefix all;
@@ -176,10 +177,22 @@ void Tracking::broadcast() {
   }
 }
 
+bool Tracking::spend(size_t count) {
+  ns_left_ -= std::min(ns_left_, count * kPushCostNs);
+  return ns_left_ != 0;
+}
+
+void Tracking::end_turn(uint64_t ns) {
+  if (active()) broadcast();
+  if (std::exchange(ns_left_, UINT64_MAX) == 0) all_changed();
+  ns_left_ = ns;
+}
+
 // Sends the prefix's changed keys to its BCAST clients. The keys are encoded once; for a NOLOOP
 // client, the byte ranges of the keys that it changed itself are left out. Other clients with the
 // same rights share one message.
 void Tracking::broadcast(const Prefix& prefix) {
+  if (!spend(prefix.clients.size())) return;
   struct Span {
     size_t begin = 0;
     size_t end = 0;
@@ -213,6 +226,7 @@ void Tracking::broadcast(const Prefix& prefix) {
     KeyList own;
     KeyList& list = is_author ? own : shared[user];
     if (!list.encoded) {
+      if (!spend(prefix.changed.size())) return;
       const std::span<const Span> left_out = is_author ? spans_by_author[id] : std::span<Span>();
       list.encoded = user == nullptr ? encode_without(left_out)
                                      : encode_readable(prefix, *user, is_author ? id : kNoAuthor);
@@ -239,7 +253,8 @@ std::string Tracking::encode_readable(const Prefix& prefix, const acl::User& use
 }
 
 void Tracking::all_changed() {
-  keys_.clear();
+  if (!spend(trackers_.size())) return;
+  if (!keys_.empty()) keys_.clear();  // even an empty table would clear all its buckets
   keys_oldest_first_.clear();
   key_client_pairs_ = bytes_ = 0;
   for (auto& [id, tracker] : trackers_) send(tracker, nullptr);

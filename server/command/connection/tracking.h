@@ -80,6 +80,9 @@ class Tracking {
   void all_changed();
   // Notifies BCAST clients of the keys changed since the last call.
   void broadcast();
+  // Calls broadcast(), and allows about `ns` for the broadcasts and flushes of the next turn. A
+  // turn that needs more skips the rest of them, and invalidates all keys at its end instead.
+  void end_turn(uint64_t ns);
 
   // Limits the number of tracked keys; beyond it, the oldest are invalidated. 0: no limit.
   void set_keys_max(uint64_t keys);
@@ -103,6 +106,8 @@ class Tracking {
     size_t bytes = 0;  // with its first client; each client is charged for it
   };
 
+  // Charges the time for so many messages or keys. False if the time of this turn is used up.
+  bool spend(size_t count);
   void remove_prefixes(const Tracker& tracker);
   void record_for_prefixes(std::string_view key, uint64_t by);
   void broadcast(const Prefix& prefix);
@@ -124,6 +129,7 @@ class Tracking {
   PrefixTree prefix_tree_;  // has the names of prefixes_
   std::set<std::string, std::less<>> changed_prefixes_;
   size_t changed_bytes_ = 0;  // of the keys that wait for broadcast()
+  uint64_t ns_left_ = UINT64_MAX;
 };
 
 }  // namespace raftkv::server

@@ -41,7 +41,7 @@ void Monitors::add(Subscriber& subscriber) {
 }
 
 void Monitors::show(const CommandSpec& spec, Args args, uint32_t database,
-                    std::string_view source) const {
+                    std::string_view source) {
   if (!is_shown(spec)) return;
   using std::chrono::microseconds;
   const auto now = std::chrono::system_clock::now().time_since_epoch();
@@ -61,6 +61,7 @@ void Monitors::show(const CommandSpec& spec, Args args, uint32_t database,
   for (Subscriber* subscriber : monitors_) {
     if (!subscriber->user_is_changing()) subscriber->push(message);
   }
+  std::erase_if(monitors_, [](const Subscriber* monitor) { return monitor->is_closing(); });
 }
 
 void monitor(LocalContext& context) {

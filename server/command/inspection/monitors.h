@@ -21,7 +21,7 @@ class Monitors {
 
   // Sends the line of a command to all monitors. It does not show passwords, nor commands that
   // administer the server. `source`: the client's address, or "lua".
-  void show(const CommandSpec& spec, Args args, uint32_t database, std::string_view source) const;
+  void show(const CommandSpec& spec, Args args, uint32_t database, std::string_view source);
 
  private:
   std::vector<Subscriber*> monitors_;

@@ -65,8 +65,10 @@ void Subscriptions::remove(Subscriber& subscriber, ChannelKind kind, std::string
   if (at == names.end()) return;
   subscriber.subscription_bytes_ -= at->second.bytes;
   const auto audience = table(kind).find(name);
-  audience->second.subscribers.erase(at->second.position);
-  if (audience->second.subscribers.empty()) table(kind).erase(audience);
+  SubscriberGroup& group = audience->second;
+  const auto position = at->second.position;
+  (*position != nullptr ? group.subscribers : group.closing).erase(position);
+  if (group.size() == 0) table(kind).erase(audience);
   names.erase(at);
   if (!subscriber.subscribed_to_any()) --subscriber_count_;
 }
@@ -87,7 +89,7 @@ void Subscriptions::for_each_match(const Publication& publication, Visit visit) 
   const Table& direct = table(to_shard ? ChannelKind::kShard : ChannelKind::kChannel);
   if (const auto at = direct.find(channel); at != direct.end()) {
     const std::string_view heading[] = {to_shard ? "smessage" : "message"};
-    visit(at->second.subscribers, heading);
+    visit(at->second, heading);
   }
   if (to_shard || matching_ns_left_ == 0) return;
   for (const auto& [pattern, audience] : table(ChannelKind::kPattern)) {
@@ -95,7 +97,7 @@ void Subscriptions::for_each_match(const Publication& publication, Visit visit) 
     if (matching_ns_left_ == 0) return disconnect_pattern_subscribers();
     if (!audience.pattern->matches(channel)) continue;
     const std::string_view heading[] = {"pmessage", pattern};
-    visit(audience.subscribers, heading);
+    visit(audience, heading);
   }
 }
 
@@ -128,13 +130,24 @@ size_t Subscriptions::deliver(const Publication& publication) const {
   size_t sent = 0;
   std::string body;
   PushMessage shared_body;
-  for_each_match(publication, [&](const std::list<Subscriber*>& subscribers, Heading heading) {
+  for_each_match(publication, [&](const SubscriberGroup& group, Heading heading) {
+    std::list<Subscriber*>& subscribers = group.subscribers;
+    if (subscribers.empty()) return;
+    pushing_ns_left_ -= std::min(pushing_ns_left_, subscribers.size() * kPushCostNs);
     if (body.empty()) shared_body.bytes = body = encode_body(publication);
     const std::string resp2 = encode_heading(heading, resp::Protocol::kResp2);
     const std::string resp3 = encode_heading(heading, resp::Protocol::kResp3);
-    for (Subscriber* subscriber : subscribers) {
-      subscriber->push_copy(subscriber->push_protocol() == resp::Protocol::kResp3 ? resp3 : resp2);
-      subscriber->push(shared_body);
+    for (auto next = subscribers.begin(); next != subscribers.end();) {
+      const auto at = next++;
+      Subscriber& subscriber = **at;
+      if (pushing_ns_left_ == 0) subscriber.disconnect();
+      if (subscriber.is_closing()) {
+        *at = nullptr;
+        group.closing.splice(group.closing.end(), subscribers, at);
+        continue;
+      }
+      subscriber.push_copy(subscriber.push_protocol() == resp::Protocol::kResp3 ? resp3 : resp2);
+      subscriber.push(shared_body);
     }
     sent += subscribers.size();
   });
@@ -143,9 +156,8 @@ size_t Subscriptions::deliver(const Publication& publication) const {
 
 size_t Subscriptions::subscribers_of(const Publication& publication) const {
   size_t count = 0;
-  for_each_match(publication, [&](const std::list<Subscriber*>& subscribers, Heading) {
-    count += subscribers.size();
-  });
+  for_each_match(publication,
+                 [&](const SubscriberGroup& group, Heading) { count += group.subscribers.size(); });
   return count;
 }
 

@@ -40,6 +40,9 @@ struct PushMessage {
   std::shared_ptr<const void> copy{};
 };
 
+// The estimated time to queue one message for one of many subscribers.
+inline constexpr uint64_t kPushCostNs = 250;
+
 // A connection that can get messages between its replies.
 class Subscriber {
  public:
@@ -60,6 +63,8 @@ class Subscriber {
   // Closes the connection after the output queued so far. Called if the client has missed a
   // message.
   virtual void disconnect() = 0;
+  // True if it takes no more messages, as after disconnect().
+  virtual bool is_closing() const { return false; }
   // True if the client is in a blocking command, or paused by CLIENT PAUSE.
   virtual bool blocked() const { return false; }
   // True while a change of the client's ACL user is executed, but not yet committed.
@@ -102,10 +107,10 @@ class Subscriptions {
 
   // Sends the message to all subscribers on this node, and returns how many times it was sent.
   size_t deliver(const Publication& publication) const;
-  // Each message is matched against all patterns, and its delivery can't be stopped or refused. So
-  // matching may take about this long until the next call. After that the subscribers of patterns
-  // are disconnected, because they would miss messages.
-  void limit_matching(uint64_t ns) { matching_ns_left_ = ns; }
+  // A delivery cannot be stopped or refused. So until the next call, matching patterns and queueing
+  // messages may each take about this long. After that, subscribers that would miss a message are
+  // disconnected.
+  void limit_time(uint64_t ns) { matching_ns_left_ = pushing_ns_left_ = ns; }
   // How many times deliver() would send it.
   size_t subscribers_of(const Publication& publication) const;
   // Disconnects all subscribers that subscribe to anything, and returns their number.
@@ -120,14 +125,18 @@ class Subscriptions {
 
  private:
   struct SubscriberGroup {
-    std::list<Subscriber*> subscribers;
+    size_t size() const { return subscribers.size() + closing.size(); }
+
+    mutable std::list<Subscriber*> subscribers;
+    // The entries of closing subscribers move here and become null, so that they cost no more time.
+    mutable std::list<Subscriber*> closing;
     std::optional<Glob> pattern;  // the compiled name; only for ChannelKind::kPattern
     size_t bytes = 0;             // without the subscribers
   };
   using Table = std::map<std::string, SubscriberGroup, std::less<>>;
   Table& table(ChannelKind kind) { return tables_[static_cast<size_t>(kind)]; }
   const Table& table(ChannelKind kind) const { return tables_[static_cast<size_t>(kind)]; }
-  // Calls visit(subscribers, heading) for the channel and for each pattern that matches. `heading`
+  // Calls visit(group, heading) for the channel and for each pattern that matches. `heading`
   // has the words of the message before its channel, such as "pmessage" and the pattern.
   template <typename Visit>
   void for_each_match(const Publication& publication, Visit visit) const;
@@ -137,6 +146,7 @@ class Subscriptions {
   std::array<Table, kChannelKinds> tables_;
   size_t subscriber_count_ = 0;
   mutable uint64_t matching_ns_left_ = UINT64_MAX;
+  mutable uint64_t pushing_ns_left_ = UINT64_MAX;
 };
 
 }  // namespace raftkv::server

@@ -91,6 +91,8 @@ struct ReplicaOptions {
   // A command, transaction or script is stopped and undone after this time. If the main thread is
   // still busy with it after twice the time, a leader transfers leadership.
   uint64_t main_busy_us = 30'000'000;
+  // The time in one turn for each kind of work for subscribers, which main_busy_us cannot stop.
+  uint64_t delivery_ns_max() const { return main_busy_us * 1000 / 4; }
   // The leader follows a large step of the wall clocks by itself (clock/clock_sync.h).
   bool auto_clock_reset = true;
   // For how long a committed entry may wait for its replay (apply/replay_lag.h).

@@ -105,7 +105,8 @@ void KeyObservers::slots_lost() {
 
 void KeyObservers::end_turn(Gate newest) {
   scanned_keys_ = 0;
-  if (tracking_.active()) gates_.push_behind(newest, [this] { tracking_.broadcast(); });
+  gates_.push_behind(newest,
+                     [this] { tracking_.end_turn(consensus_.options().delivery_ns_max()); });
   // Without a leader this node does not learn what changes. So its clients must forget what they
   // cache. If that lasts longer than an election, blocked readers get an error.
   const raft::MonotonicUs now_us = consensus_.monotonic_us();

@@ -60,7 +60,7 @@ void PubSub::end_turn() {
     bus->receiver.acknowledge();
     bus->sender.send();
   }
-  subscriptions_.limit_matching(matching_ns_max_);
+  subscriptions_.limit_time(delivery_ns_max_);
   // A node that was removed, or whose shard was removed or replaced, gets no messages any more.
   const ShardPhase phase = shard_route_.shard.phase();
   const bool is_member =

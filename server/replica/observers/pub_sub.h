@@ -27,7 +27,7 @@ class PubSub final : private GatedOutput {
       : members_(members),
         gates_(gates),
         held_bytes_max_(consensus.options().queue_bytes_max),
-        matching_ns_max_(consensus.options().main_busy_us * 1000 / 4),
+        delivery_ns_max_(consensus.options().delivery_ns_max()),
         member_route_(consensus, members, state.users()),
         shard_route_(shard_peers, state.shard()),
         member_bus_(consensus, subscriptions_, member_route_),
@@ -113,7 +113,7 @@ class PubSub final : private GatedOutput {
   const Members& members_;
   Gates& gates_;
   const size_t held_bytes_max_;
-  const uint64_t matching_ns_max_;  // for the patterns of subscribers, in one turn
+  const uint64_t delivery_ns_max_;
   Subscriptions subscriptions_;
   MemberRoute member_route_;
   ShardRoute shard_route_;
