@@ -126,6 +126,24 @@ void diagnose_backup(const ClusterStatus& cluster, std::vector<Finding>& all) {
   }
 }
 
+std::string resize_advice(const ChangeRule& rule) {
+  return fmt::format(
+      "To enlarge the stream, run RAFT.CHANGES SET {} MAXBYTES {} UPDATE in database {}.",
+      printable_key(rule.stream), 2 * rule.bytes_max, rule.database);
+}
+
+// A single pending event keeps all later events in the stream, however fast the others are read.
+std::string consumer_advice(const ChangeStreamStatus& stream) {
+  if (!stream.oldest_pending) return "Check that the group's consumers are running.";
+  const auto& [id, consumer, idle_ms] = *stream.oldest_pending;
+  return fmt::format(
+      "The oldest pending event, {}, was delivered to the consumer {} {} ago. If that consumer is "
+      "gone, pass its events to another with XAUTOCLAIM {} {} CONSUMER {} 0. If the event can "
+      "never be processed, save it elsewhere and XACK it.",
+      id, consumer, duration_text(idle_ms * 1000), printable_key(stream.rule.stream),
+      printable_key(stream.slowest_group), idle_ms / 2);
+}
+
 std::optional<Finding> diagnose_change_stream(const ChangeStreamStatus& stream) {
   constexpr double kBacklogRatioMax = 0.8;
   constexpr uint64_t kRecentDropS = 3600;
@@ -143,20 +161,20 @@ std::optional<Finding> diagnose_change_stream(const ChangeStreamStatus& stream) 
                                 : "Events will be dropped when the stream is full.";
     return Finding{stream.refuses_writes() ? Severity::kError : Severity::kWarning,
                    Rule::kChangeStream, 0,
-                   fmt::format("The consumer group {} is {} behind on the change stream {}. {}",
+                   fmt::format("The consumer group {} is {} behind on the change stream {} ({} "
+                               "pending, {} undelivered). {}",
                                printable_key(stream.slowest_group), plural(stream.backlog, "event"),
-                               name, effect),
-                   "Check that the group's consumers are running and acknowledge their events. "
-                   "After a 'gap' event, they must resynchronize. If "
-                   "the group is no longer used, remove it with XGROUP DESTROY. To increase "
-                   "MAXBYTES, set the rule again with all of its options."};
+                               name, stream.pending, stream.undelivered, effect),
+                   fmt::format("{} After a 'gap' event, consumers must resynchronize. If the group "
+                               "is no longer used, remove it with XGROUP DESTROY. {}",
+                               consumer_advice(stream), resize_advice(stream.rule))};
   }
   if (!dropped_recently || stream.groups == 0) return std::nullopt;
   return Finding{Severity::kWarning, Rule::kChangeStream, 0,
                  fmt::format("The change stream {} {}", name, dropped),
-                 "Resynchronize the consumers that received a 'gap' event. To increase MAXBYTES or "
-                 "add KEEP, set the rule again with all of its options. This warning clears an "
-                 "hour after the last dropped event."};
+                 fmt::format("Resynchronize the consumers that received a 'gap' event. {} This "
+                             "warning clears an hour after the last dropped event.",
+                             resize_advice(stream.rule))};
 }
 
 void diagnose_change_streams(const ClusterStatus& cluster, std::vector<Finding>& all) {

@@ -134,6 +134,10 @@ void ReplicaEnvironment::log_clock_reset(int64_t forward_ms) {
                              static_cast<double>(forward_ms) / 1000));
 }
 
+void ReplicaEnvironment::log_change_rule_warning(const std::string& what) {
+  events_.report(Severity::kWarning, "data", what);
+}
+
 void ReplicaEnvironment::log_script_message(int level, std::string_view text) {
   constexpr size_t kBytesMax = 1024;
   constexpr int kWarning = 3;

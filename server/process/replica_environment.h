@@ -91,6 +91,7 @@ class ReplicaEnvironment final : public ReplicaPorts {
   void messages_lost(const std::string& from, size_t subscribers) override;
   void command_timed_out(const ClientState& client) override;
   void log_clock_reset(int64_t forward_ms) override;
+  void log_change_rule_warning(const std::string& what) override;
   void log_script_message(int level, std::string_view text) override;
 
  private:

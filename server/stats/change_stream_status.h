@@ -10,6 +10,12 @@
 namespace raftkv::server {
 
 struct ChangeStreamStatus {
+  struct PendingEvent {
+    std::string id;
+    std::string consumer;  // printable_key()
+    uint64_t idle_ms = 0;
+  };
+
   ChangeRule rule;
   uint64_t bytes = 0;  // the memory of the events, which ChangeRule::bytes_max limits
   uint64_t events = 0;
@@ -20,6 +26,10 @@ struct ChangeStreamStatus {
   std::string slowest_group{};
   uint64_t backlog = 0;
   uint64_t backlog_bytes = 0;
+  // That group's events that were never delivered, and those that were but are not acknowledged.
+  uint64_t undelivered = 0;
+  uint64_t pending = 0;
+  std::optional<PendingEvent> oldest_pending{};
   // Events that the limit has dropped before every group had acknowledged them, since the rule was
   // created in this shard or moved to it.
   uint64_t dropped = 0;

@@ -52,7 +52,8 @@ constexpr ArgDoc kChangeRuleArguments[] = {
     optional_rule_argument("value-bytes", "integer", "VALUES"),
     optional_rule_argument("stream-bytes", "integer", "MAXBYTES"),
     optional_rule_argument("keep", "pure-token", "KEEP"),
-    optional_rule_argument("range", "string", "SLOTS")};
+    optional_rule_argument("range", "string", "SLOTS"),
+    optional_rule_argument("update", "pure-token", "UPDATE")};
 constexpr ArgDoc kDroppedEventsArguments[] = {{.name = "key", .type = "key"},
                                               {.name = "count", .type = "integer"}};
 
@@ -71,7 +72,8 @@ constexpr CommandSpec kChangesSubcommands[] = {
      .cluster_version = kChangeStreamsVersion,
      .complexity = "O(N), where N is the number of rules",
      .arguments = kChangeRuleArguments,
-     .remark = "Requires permission to read all keys. Does nothing if the rule is unchanged.",
+     .remark = "Requires permission to read all keys. Does nothing if the rule is unchanged. "
+               "Omitted options return to their defaults, unless you specify `UPDATE`.",
      .validate = validate_change_rule,
      .reads_any_key = [](Args) { return ""; },
      .audited = true},
@@ -116,11 +118,11 @@ constexpr CommandSpec kChangesSubcommands[] = {
     help_subcommand("raft", "7.0.0"),
 };
 
-}  // namespace
-
-Result<ChangeRule> parse_change_rule(Args args, uint32_t database) {
+// Applies the options to `rule`. Sets `updates` if UPDATE is among them.
+Result<ChangeRule> apply_rule_options(Args args, ChangeRule rule, bool& updates) {
   ArgReader in(args, kChangeStreamAt);
-  ChangeRule rule{.database = database, .stream = std::string(in.word())};
+  rule.stream = in.word();
+  const SlotRange old_prefix_slots = slots_of_prefix(rule.prefix);
   std::optional<SlotRange> slots;
   bool has_prefix = false;
   while (in.more()) {
@@ -137,31 +139,61 @@ Result<ChangeRule> parse_change_rule(Args args, uint32_t database) {
       rule.bytes_max = read_rule_size(in, "MAXBYTES");
     } else if (in.option("SLOTS", 1)) {
       slots = read_rule_slots(in);
-    } else if (!in.flag("KEEP", rule.keep)) {
+    } else if (!in.flag("KEEP", rule.keep) && !in.flag("UPDATE", updates)) {
       in.fail(
           fmt::format("ERR syntax error at {}; the options are PREFIX prefix, ONLY op,..., "
-                      "VALUES bytes, MAXBYTES bytes, KEEP and SLOTS first-last",
+                      "VALUES bytes, MAXBYTES bytes, KEEP, SLOTS first-last and UPDATE",
                       printable_key(in.peek())));
     }
   }
-  rule.slots = slots.value_or(slots_of_prefix(rule.prefix));
+  if (slots_of_prefix(rule.prefix) != old_prefix_slots) rule.slots = slots_of_prefix(rule.prefix);
+  rule.slots = slots.value_or(rule.slots);
   if (const auto valid = rule.validate(); !valid) in.fail("ERR " + valid.error().text);
   return in.result(std::move(rule));
+}
+
+std::string change_ops_text(const ChangeRule& rule) {
+  std::vector<std::string_view> ops;
+  for (size_t op = 0; op < std::size(kChangeOpNames); ++op) {
+    if (rule.reports(static_cast<ChangeOp>(op))) ops.push_back(kChangeOpNames[op]);
+  }
+  return fmt::to_string(fmt::join(ops, ","));
+}
+
+}  // namespace
+
+Result<ChangeRule> parse_change_rule(Args args, uint32_t database) {
+  bool updates = false;
+  return apply_rule_options(args, {.database = database}, updates);
+}
+
+Result<std::vector<std::string>> change_rule_for_log(Args args, const ChangeRule* old) {
+  bool updates = false;
+  const auto rule = apply_rule_options(args, old != nullptr ? *old : ChangeRule(), updates);
+  if (!updates) return std::vector<std::string>(args.begin(), args.end());
+  if (old == nullptr) {
+    return std::unexpected(
+        fmt::format("ERR {} has no rule in this database; omit UPDATE to create one",
+                    printable_key(args[kChangeStreamAt])));
+  }
+  if (!rule) return std::unexpected(rule.error());
+  std::vector<std::string> words = {"RAFT.CHANGES", "SET", rule->stream, "PREFIX", rule->prefix};
+  words.insert(words.end(), {"ONLY", change_ops_text(*rule), "SLOTS", SlotSet(rule->slots).text()});
+  words.insert(words.end(), {"VALUES", std::to_string(rule->value_bytes_max)});
+  words.insert(words.end(), {"MAXBYTES", std::to_string(rule->bytes_max)});
+  if (rule->keep) words.emplace_back("KEEP");
+  return words;
 }
 
 void reply_change_streams(std::span<const ChangeStreamStatus> streams, resp::ReplyWriter& reply) {
   reply.array(streams.size());
   for (const ChangeStreamStatus& status : streams) {
     const ChangeRule& rule = status.rule;
-    std::vector<std::string_view> ops;
-    for (size_t op = 0; op < std::size(kChangeOpNames); ++op) {
-      if (rule.reports(static_cast<ChangeOp>(op))) ops.push_back(kChangeOpNames[op]);
-    }
     reply.map(15);
     text_field(reply, "stream", rule.stream);
     number_field(reply, "db", rule.database);
     text_field(reply, "prefix", rule.prefix);
-    text_field(reply, "only", fmt::to_string(fmt::join(ops, ",")));
+    text_field(reply, "only", change_ops_text(rule));
     number_field(reply, "values", rule.value_bytes_max);
     number_field(reply, "maxbytes", rule.bytes_max);
     number_field(reply, "keep", rule.keep ? 1 : 0);

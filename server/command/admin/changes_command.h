@@ -4,6 +4,8 @@
 #include <cstddef>
 #include <cstdint>
 #include <span>
+#include <string>
+#include <vector>
 
 #include "base/error.h"
 #include "base/shard/change_rule.h"
@@ -16,6 +18,9 @@ inline constexpr size_t kChangeStreamAt = 2;  // the index of the key argument
 
 // The rule of RAFT.CHANGES SET. The error is a reply.
 Result<ChangeRule> parse_change_rule(Args args, uint32_t database);
+// Returns a valid RAFT.CHANGES SET as it is logged: UPDATE is replaced by the options of `old`, the
+// stream's current rule or null, which every release can replay. The error is a reply.
+Result<std::vector<std::string>> change_rule_for_log(Args args, const ChangeRule* old);
 // The reply to RAFT.CHANGES LIST.
 void reply_change_streams(std::span<const ChangeStreamStatus> streams, resp::ReplyWriter& reply);
 

@@ -99,6 +99,8 @@ class ReplicaPorts {
   virtual void command_timed_out(const ClientState& client) { (void)client; }
   // For the event log: this leader has proposed to move the cluster's Unix time by itself.
   virtual void log_clock_reset(int64_t /*forward_ms*/) {}
+  // For the event log: a rule of a change stream was accepted, but is probably a mistake.
+  virtual void log_change_rule_warning(const std::string& /*what*/) {}
   // For the event log: a script has called redis.log(). Levels go from 0 (debug) to 3 (warning).
   virtual void log_script_message(int level, std::string_view text) { (void)level, (void)text; }
   // Reports that this node has applied an entry with FLUSHALL or FLUSHDB. Called before any

@@ -5,7 +5,9 @@
 #include <algorithm>
 
 #include "base/printable_key.h"
+#include "server/command/acl/user.h"
 #include "server/command/admin/changes_command.h"
+#include "server/command/connection/access.h"
 #include "server/replica/execute/change_writer.h"
 #include "server/replica/execute/item.h"
 
@@ -31,7 +33,72 @@ std::string validate_adoption(const data::Entry& entry, int64_t unix_ms) {
   return validate_change_groups(stream);
 }
 
+// Empty unless setting `rule` in the place of `old` is probably a mistake.
+std::string change_rule_warning(const ChangeRule& rule, const ChangeRule& old) {
+  const std::string name = printable_key(rule.stream);
+  if (rule.prefix.ends_with('*') && rule.prefix != old.prefix) {
+    return fmt::format("The PREFIX of the change stream {} ends with '*', which is not a wildcard.",
+                       name);
+  }
+  const bool widens = rule.prefix.empty() && !old.prefix.empty();
+  if (!widens && (rule.keep || !old.keep)) return "";
+  return fmt::format(
+      "The change stream {} {}. If that was not intended, set its rule again. Use UPDATE to keep "
+      "the options that you omit.",
+      name, widens ? "now reports all keys" : "no longer has KEEP");
+}
+
+bool may_read_and_write(const acl::User* user, const WrappedCommand& call, std::string_view key) {
+  return user != nullptr && std::ranges::any_of(user->selectors(), [&](const acl::Selector& one) {
+           return one.permits_command(*call.spec, call.args) &&
+                  one.permits_key(key, acl::kMayRead) && one.permits_key(key, acl::kMayWrite);
+         });
+}
+
 }  // namespace
+
+// These commands both return events and take them from a group, but Redis requires only one of the
+// two rights for each. That is not enough for a stream that holds the values of other keys.
+bool Item::admits_consumer(const CommandSpec& spec, Args args, uint32_t database) {
+  const WrappedCommand call = unwrap(spec, args);
+  const std::string_view name = call.spec->name;
+  if (requester_ == nullptr || (name != "xreadgroup" && name != "xclaim" && name != "xautoclaim"))
+    return true;
+  const acl::Login& login = requester_->client.login;
+  if (login.user_id == acl::kOperatorId) return true;
+  const acl::Users& users = state_.users();
+  for_each_key(spec, args, [&](std::string_view key) {
+    if (stopped() || !state_.change_rules().is_stream({database, key})) return;
+    const auto permits = [&](const acl::UserRef& user) {
+      return may_read_and_write(user.get(), call, key);
+    };
+    const auto* const in_flight = users.in_flight(login.user);
+    if (permits(users.in_force().find(login.user)) &&
+        (in_flight == nullptr || std::ranges::all_of(*in_flight, permits)))
+      return;
+    requester_->host.services.access().record(requester_->host.node, requester_->client,
+                                              {acl::Denial::Reason::kKey, call.spec, key},
+                                              "toplevel");
+    depend_on_all();
+    stop(
+        "NOPERM the consumer groups of a change stream require both read and write access to its "
+        "key. No changes were made");
+  });
+  return !stopped();
+}
+
+// Each rule adds its own event for a key, so deleting keys may take more memory than it frees.
+bool Item::change_streams_overflow() const {
+  const size_t margin = memory_.limits().smallest() / 8;
+  if (margin == 0 || memory_.used() <= memory_.limits().smallest() + margin) return false;
+  size_t excess = 0;
+  for (size_t index = 0; index < state_.change_rules().size(); ++index) {
+    const ChangeRule& rule = state_.change_rules().at(index);
+    if (is_blocked(rule, state_.databases()))
+      excess += stream_of(rule, state_.databases()).entries_memory() - rule.bytes_max;
+  }
+  return excess > margin;
+}
 
 void Item::change_rule(const CommandSpec& spec, Args args, uint32_t database,
                        resp::ReplyWriter& reply, const Caller& caller) {
@@ -44,13 +111,19 @@ void Item::change_rule(const CommandSpec& spec, Args args, uint32_t database,
   const bool sets = spec.operation == StateOperation::kSetChangeRule;
   const bool existed = index != rules.size();
   const ChangeRule old = existed ? rules.at(index) : ChangeRule();
-  const ChangeRule rule = sets ? *parse_change_rule(args, database) : old;
+  const auto words = sets ? change_rule_for_log(args, existed ? &old : nullptr)
+                          : std::vector<std::string>(args.begin(), args.end());
+  if (!words) return stop(words.error().text);
+  const std::vector<std::string_view> logged(words->begin(), words->end());
+  const ChangeRule rule = sets ? *parse_change_rule(logged, database) : old;
   if (sets) {
     if (const std::string error = validate_rule(rule); !error.empty()) return stop(error);
   }
-  run_write(spec, args, database, reply, caller);
+  run_write(spec, logged, database, reply, caller);
   if (!wrote()) return;
   audit(acl::Audit::describe(requester_->client, spec, args));
+  if (const std::string warning = change_rule_warning(rule, old); !warning.empty())
+    observers_.defer([this, warning] { consensus_.ports().log_change_rule_warning(warning); });
   ChangeWriter writer(*this, state_, rule);
   if (sets && existed) writer.trim();  // for a lower MAXBYTES, or the end of KEEP
   // Readers resynchronize after a `start`, which a change of the limit must not force upon them.

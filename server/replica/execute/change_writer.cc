@@ -96,7 +96,8 @@ void ChangeWriter::write(const StreamChanges& changes, bool of_client) {
   if ((rule_.keep || changes.writes || !changes.keys.empty()) && !changes.follows_own_events)
     trim();
   const bool blocked = rule_.keep && !item_.stopped() && is_full();
-  if (blocked && of_client && changes.writes) {
+  if (blocked && of_client &&
+      (changes.writes || (!changes.keys.empty() && item_.change_streams_overflow()))) {
     return item_.stop(fmt::format(
         "OOM the change stream {} is full; its consumer groups must acknowledge older events "
         "first. No changes were made. Run 'raftkv-cli changes list' to find the slowest group",
@@ -108,8 +109,10 @@ void ChangeWriter::write(const StreamChanges& changes, bool of_client) {
     append({"op", "flush", "left", std::to_string(left)});
   }
   // A blocked stream gets a `put` when a field expires. Its value would repeat for each field.
+  // The value of an expired key would repeat for each rule, so it needs free memory.
   for (const KeyChange& change : changes.keys) {
-    if (!item_.stopped()) append_change(change, --left, blocked && change.op == ChangeOp::kPut);
+    const bool omits_value = blocked && (change.op == ChangeOp::kPut || item_.exceeds_maxmemory());
+    if (!item_.stopped()) append_change(change, --left, omits_value);
   }
 }
 

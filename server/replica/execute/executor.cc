@@ -280,6 +280,7 @@ void Executor::expire_in_slices(size_t limit) {
 raft::MonotonicUs Executor::expiry_deadline() const {
   const data::TimeMs earliest = state_.next_expiry();
   if (earliest == data::kNoExpiry || !active_expiry_ || !may_write()) return UINT64_MAX;
+  if (item_.change_streams_overflow()) return UINT64_MAX;
   // While expiry lags, it does not wait for commits, or the disk would limit its rate.
   if (expiry_lags_ ? batches_.has_open() : !batches_.empty()) return UINT64_MAX;
   // Readers do not see these keys any more. Their memory can be freed when the disk has room again.

@@ -133,6 +133,7 @@ void Item::run(const CommandSpec& spec, Args args, uint32_t database, resp::Repl
     return stop(read_only_error(state_.import().source()));
   }
   if (!state_.change_rules().empty()) [[unlikely]] {
+    if (!admits_consumer(spec, args, database)) return;
     caller.listener = changes_.listener(caller.listener);
     changes_.before_write(spec, args, database);
   }
@@ -285,6 +286,7 @@ void Item::add_record(Args args, uint32_t database, std::string_view pattern_res
 }
 
 size_t Item::expire(size_t limit) {
+  if (change_streams_overflow()) return 0;
   KeyListener* const listener = changes_.listener(observers_.listener());
   size_t steps = 0;
   if (recorder_.this_if_recording() != nullptr) {

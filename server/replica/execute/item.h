@@ -123,6 +123,10 @@ class Item {
   size_t append_change_events();
   // For ChangeWriter: runs a write that needs no permission and causes no further events.
   void run_on_change_stream(const ChangeRule& rule, const CommandSpec& spec, Args args);
+  bool exceeds_maxmemory() const { return memory_.exhausted(); }
+  // True if full streams with KEEP have taken the dataset well beyond maxmemory. Expiry, and
+  // deletions that would add to these streams, must then wait for their consumers.
+  bool change_streams_overflow() const;
 
   // Aborts the item, so it has no effect. The client gets `error`, which has neither '-' nor CRLF.
   void stop(std::string_view error);
@@ -194,6 +198,7 @@ class Item {
   // change_calls.cc
   void change_rule(const CommandSpec& spec, Args args, uint32_t database, resp::ReplyWriter& reply,
                    const Caller& caller);
+  bool admits_consumer(const CommandSpec& spec, Args args, uint32_t database);
   std::string validate_rule(const ChangeRule& rule) const;
   std::string validate_rule_limits(std::span<const ChangeRule> added) const;
   // shard_calls.cc

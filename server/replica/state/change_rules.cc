@@ -6,8 +6,10 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/printable_key.h"
 #include "server/command/admin/changes_command.h"
 #include "server/command/core/local_text.h"
+#include "server/command/stream/ids.h"
 
 namespace raftkv::server {
 
@@ -28,7 +30,23 @@ size_t memory_of_newest(const data::Entry& stream, uint64_t count) {
   return copy.entries_memory();
 }
 
-ChangeStreamStatus measure_stream(const ChangeRule& rule, const data::Databases& databases) {
+void measure_slowest_group(const data::Stream& events, data::TimeMs now,
+                           ChangeStreamStatus& status) {
+  const data::StreamGroups groups = events.groups();
+  const auto group = groups.find(status.slowest_group).value();
+  status.undelivered = events.count_after(group.last_id);
+  status.pending = groups.pending_count(group.number);
+  const auto oldest = groups.pending(group.number, events.first_id());
+  if (!oldest) return;
+  const data::StreamGroups::Delivery delivery = oldest.delivery();
+  status.oldest_pending = {
+      .id = stream::id_text(oldest.id()),
+      .consumer = printable_key(groups.consumer_name(group.number, delivery.consumer)),
+      .idle_ms = static_cast<uint64_t>(now - std::clamp<data::TimeMs>(delivery.time_ms, 0, now))};
+}
+
+ChangeStreamStatus measure_stream(const ChangeRule& rule, const data::Databases& databases,
+                                  data::TimeMs now) {
   const data::Entry* entry = find_change_stream(rule, databases);
   const auto stream = data::view_of<data::Stream>(entry);
   ChangeStreamStatus status{.rule = rule,
@@ -43,8 +61,9 @@ ChangeStreamStatus measure_stream(const ChangeRule& rule, const data::Databases&
     status.backlog = backlog;
     status.slowest_group = name;
   }
-  if (entry != nullptr && status.backlog != 0)
-    status.backlog_bytes = memory_of_newest(*entry, status.backlog);
+  if (entry == nullptr || status.backlog == 0) return status;
+  status.backlog_bytes = memory_of_newest(*entry, status.backlog);
+  measure_slowest_group(stream, now, status);
   return status;
 }
 
@@ -103,7 +122,7 @@ std::vector<ChangeStreamStatus> ChangeRules::status(const SlotSet& slots,
   std::vector<ChangeStreamStatus> all;
   for (const auto& [rule, drops] : records_) {
     if (!slots.contains(rule.slots.first)) continue;
-    ChangeStreamStatus& status = all.emplace_back(measure_stream(rule, databases));
+    ChangeStreamStatus& status = all.emplace_back(measure_stream(rule, databases, now));
     status.dropped = drops.events;
     status.has_unread_gap &= drops.events != 0;
     if (drops.events != 0)

@@ -72,6 +72,50 @@ TEST_F(Changes, OnlyAChangedSelectionGivesAStartAndADeletedOneLeavesAnOrdinarySt
               ElementsAre("1 op start", "2 op start", "3 op end", "4 own entry", "5 op start"));
 }
 
+TEST_F(Changes, AnUpdateKeepsTheOmittedOptions) {
+  expect_refused("RAFT.CHANGES SET changes MAXBYTES 1mb UPDATE", "has no rule");
+  watch("PREFIX update ONLY put,del VALUES 7 KEEP SLOTS 1-16000");
+  ChangeRule expected = status().rule;
+  expected.bytes_max = 1 << 20;
+  watch("MAXBYTES 1mb UPDATE");
+  EXPECT_EQ(status().rule, expected);
+  EXPECT_THAT(events(), IsEmpty());
+  expected.prefix = "other";
+  watch("UPDATE PREFIX other");
+  EXPECT_EQ(status().rule, expected);
+}
+
+TEST_F(Changes, ConsumersNeedBothReadAndWriteAccess) {
+  watch("PREFIX k");
+  run({"XGROUP CREATE changes g $", "XGROUP CREATE plain g 0 MKSTREAM"});
+  ASSERT_EQ(run({"ACL SETUSER app on >p +@all"}), kOk);
+  ASSERT_EQ(other.call("AUTH app p"), kOk);
+  for (const std::string keys : {"%R~*", "%W~*", "%R~* %W~changes"}) {
+    run({"ACL SETUSER app resetkeys " + keys});
+    for (const char* command : {"XREADGROUP GROUP g c NOACK STREAMS plain changes > >",
+                                "XREADGROUP GROUP g c STREAMS changes 0",
+                                "XCLAIM changes g c 0 1-1", "XAUTOCLAIM changes g c 0 0",
+                                "EVAL return(redis.call('XAUTOCLAIM','changes','g','c',0,0)) 0"}) {
+      EXPECT_EQ(other.call(command).front(), keys.contains(' ') ? '*' : '-') << keys << command;
+    }
+  }
+  ASSERT_FALSE(other.send("XREADGROUP GROUP g c BLOCK 0 STREAMS changes >"));
+  run({"ACL SETUSER app resetkeys %R~*", "SET k v"});
+  EXPECT_THAT(other.take(), StartsWith("-NOPERM"));
+  EXPECT_EQ(status().undelivered, 1U);
+}
+
+TEST_F(Changes, TheStatusNamesTheOldestPendingEvent) {
+  watch();
+  const std::string id = fmt::format("{}-1", node.now_ms());
+  run({"XGROUP CREATE changes g 0", "XREADGROUP GROUP g gone STREAMS changes >", "SET a 1",
+       "XREADGROUP GROUP g live NOACK STREAMS changes >", "MSET b 1 c 1"});
+  node.pass_ms(50);
+  EXPECT_EQ(status().pending, 1U);
+  EXPECT_EQ(status().undelivered, 2U);
+  EXPECT_THAT(status().oldest_pending, testing::Optional(testing::FieldsAre(id, "'gone'", 50U)));
+}
+
 TEST_F(Changes, AnUndoneOrRepeatedWriteGivesNoEvent) {
   watch();
   const std::string once = "RAFT.ONCE " + open_session() + " 1 INCR n";
@@ -379,6 +423,31 @@ class ChangesWithLimits : public Changes {
     return options;
   }
 };
+
+TEST_F(ChangesWithLimits, ExpiryAndDeletionWaitWhileFullStreamsOverflowTheMemory) {
+  constexpr int kRules = 20;
+  constexpr int kKeys = 1000;
+  ASSERT_EQ(write(kKeys, std::string(100, 'v') + " PX 100"), kKeys);
+  run({"SET kept v"});
+  for (int i = 0; i < kRules; ++i) {
+    run({fmt::format("RAFT.CHANGES SET s{} PREFIX k VALUES 1kb MAXBYTES 4096 KEEP", i),
+         fmt::format("XGROUP CREATE s{} g 0", i)});
+  }
+  const auto expire = [this] {
+    for (int i = 0; i < 10; ++i) {
+      node.pass_ms(50);
+      node.settle();
+    }
+  };
+  expire();
+  EXPECT_LT(node.replica().memory().used(), 600'000U);
+  EXPECT_THAT(events_of(node, 0, "s9").back(), HasSubstr("omitted 1")) << "the last rule in order";
+  EXPECT_EQ(client.call("EXISTS k0 k500 k999"), ":0\r\n");
+  expect_refused("DEL kept", "OOM");
+  for (int i = 0; i < kRules; ++i) run({fmt::format("XGROUP DESTROY s{} g", i)});
+  expire();
+  EXPECT_EQ(status().last_number, 1U + kKeys);
+}
 
 TEST_F(ChangesWithLimits, AllStreamsTogetherGetAQuarterOfTheMemory) {
   watch("MAXBYTES 60000");

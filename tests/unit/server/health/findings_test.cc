@@ -56,6 +56,9 @@ TEST(Findings, AConsumerGroupThatFallsBehindIsReported) {
   stream.rule.keep = true;
   EXPECT_THAT(first(cluster).what, HasSubstr("writes to matching keys are refused"));
   EXPECT_EQ(first(cluster).severity, Severity::kError);
+  stream.oldest_pending = {.id = "5-1", .consumer = "'gone'", .idle_ms = 60'000};
+  EXPECT_THAT(first(cluster).advice, HasSubstr("5-1, was delivered to the consumer 'gone'"));
+  EXPECT_THAT(first(cluster).advice, HasSubstr("XAUTOCLAIM 's' 'g' CONSUMER 30000 0"));
   stream.backlog_bytes = 0;
   stream.dropped = 7;
   stream.dropped_age_s = 3599;
