@@ -14,6 +14,7 @@
 #include "client/cli/output/console_reporter.h"
 #include "client/cli/output/json_text.h"
 #include "client/cli/output/text_table.h"
+#include "client/shards/core/move_plan.h"
 
 namespace raftkv::client {
 namespace {
@@ -80,6 +81,8 @@ class ChangeRulesCommand : public ChangeStreamCommand {
  protected:
   virtual Result<std::vector<ChangeRule>> select_rules(const RuleMap& map) const = 0;
   virtual std::vector<std::string> command_for(const ChangeRule& rule) const = 0;
+  // A warning about the existing rules together with the selected ones, or an empty string.
+  virtual std::string warning_for(std::span<const ChangeRule> /*rules*/) const { return ""; }
 
  private:
   int run_on_stream(const Console& console, const CommonFlags& common) final {
@@ -87,6 +90,10 @@ class ChangeRulesCommand : public ChangeStreamCommand {
     if (!map) return report_error(console, common, map.error().text);
     const auto rules = select_rules(*map);
     if (!rules) return report_error(console, common, rules.error().text);
+    std::vector<ChangeRule> all = map->rules;
+    all.insert(all.end(), rules->begin(), rules->end());
+    if (const std::string warning = warning_for(all); !warning.empty())
+      ConsoleReporter(console, common.command).warn(warning);
     ClusterClient client(nodes_, options_);
     std::vector<std::string> done;
     for (const ChangeRule& rule : *rules) {
@@ -124,7 +131,8 @@ class ChangesCreateCommand : public ChangeRulesCommand {
     flags.number("parts", &parts_, 1, 1024,
                  "divide the slots into this many equal ranges, and create a stream named "
                  "NAME:{number} for each. A range that spans shards is divided further. Existing "
-                 "parts keep their names and ranges");
+                 "parts keep their names and ranges. Use a power of two, so that the parts of all "
+                 "streams align");
     flags.toggle("replace", &replace_,
                  "allow changing which events an existing stream reports or keeps");
   }
@@ -147,6 +155,10 @@ class ChangesCreateCommand : public ChangeRulesCommand {
           printable_key(rule.stream)));
     }
     return rules;
+  }
+
+  std::string warning_for(std::span<const ChangeRule> rules) const override {
+    return overlap_warning(rules);
   }
 
   Result<ChangeRule> parse_options() const {

@@ -139,8 +139,16 @@ class ShardsRebalanceCommand : public ReshardCommand {
  private:
   Result<MovePlan> plan(ClusterAdmin& cluster) override {
     RAFTKV_TRY(check_all_serve(cluster));
+    imbalance_ = imbalance_reason(cluster.topology(), change_rules_of(cluster));
     return plan_rebalance(cluster.topology(), change_rules_of(cluster));
   }
+
+  Result<std::string> finish(Resharder& resharder, size_t slots) override {
+    const std::string moved = RAFTKV_TRY(ReshardCommand::finish(resharder, slots));
+    return imbalance_.empty() ? moved : moved + " " + imbalance_;
+  }
+
+  std::string imbalance_;
 };
 
 class ShardsRemoveCommand : public ReshardCommand {

@@ -133,4 +133,31 @@ MovePlan plan_removal(const Topology& topology, std::span<const ChangeRule> rule
   return std::move(goals).plan();
 }
 
+std::string overlap_warning(std::span<const ChangeRule> rules) {
+  for (const SlotRange range : indivisible_ranges(rules)) {
+    if (range.first == range.last || std::ranges::count(rules, range, &ChangeRule::slots) != 0)
+      continue;
+    return fmt::format(
+        "The parts of different change streams overlap, so slots {} can only move together. To "
+        "avoid this, recreate the streams with a power of two for --parts.",
+        SlotSet(range).text());
+  }
+  return "";
+}
+
+std::string imbalance_reason(Topology topology, std::span<const ChangeRule> rules) {
+  for (const SlotMove& move : plan_rebalance(topology, rules))
+    topology.slots.assign(move.slots, {.shard = move.to});
+  size_t fewest = kSlotCount;
+  size_t most = 0;
+  for (const uint32_t shard : topology.live_shards()) {
+    fewest = std::min(fewest, topology.slots.slots_of(shard).size());
+    most = std::max(most, topology.slots.slots_of(shard).size());
+  }
+  if (most <= fewest + 1) return "";
+  const std::string overlap = overlap_warning(rules);
+  return fmt::format("The shards remain uneven, with {} to {} slots each. {}", fewest, most,
+                     overlap.empty() ? "The parts of a change stream cannot be split." : overlap);
+}
+
 }  // namespace raftkv::client

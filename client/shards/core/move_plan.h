@@ -31,4 +31,9 @@ MovePlan plan_rebalance(const Topology& topology, std::span<const ChangeRule> ru
 // Gives the slots of `shard` to those with the fewest. Requires another shard.
 MovePlan plan_removal(const Topology& topology, std::span<const ChangeRule> rules, uint32_t shard);
 
+// A warning if overlapping rules tie more slots together than any one of them covers; else empty.
+std::string overlap_warning(std::span<const ChangeRule> rules);
+// Why the shards' slot counts still differ by more than one after plan_rebalance(); else empty.
+std::string imbalance_reason(Topology topology, std::span<const ChangeRule> rules);
+
 }  // namespace raftkv::client

@@ -158,6 +158,18 @@ class Recipes(ClusterTestCase):
                 copier = self.start_copy()
                 self.await_copy(expected)
 
+    def test_a_prefix_is_not_a_pattern(self):
+        prefix = r"a[1]\?*:"
+        self.call("RAFT.CHANGES", "SET", "odd", "PREFIX", prefix)
+        self.set_all([prefix + "k", r"a[1]\xy:k"], "v")
+        self.assertEqual(recipes.snapshot(self.client, "odd", prefix)[1], {prefix + "k": "v"})
+
+    def test_the_reply_shapes_of_both_protocols_are_understood(self):
+        """Debian's redis-py has no RESP3."""
+        for events in ([], [("1-1", {"op": "start"})]):
+            for reply in ([["s", events]], {"s": [events]}, {"s": events}):
+                self.assertEqual(recipes.events_in(reply), events)
+
     def test_readers_fail_when_their_rule_is_deleted(self):
         watcher = recipes.watch(self.client, "changes:config", "config:")
         next(watcher)
@@ -234,6 +246,13 @@ class Recipes(ClusterTestCase):
             self.kill(worker)
             self.call("DEL", *begin("pending"))
             self.call("XREADGROUP", "GROUP", "cleanup", "w1", "STREAMS", stream, ">")
+            worker = self.start(recipes.clean_up_sessions, "w1", uploads)
+            await_cleanup("live")
+        with self.subTest("a pending event of a worker that never returns"):
+            self.kill(worker)
+            self.call("DEL", *begin("orphan"))
+            self.call("XREADGROUP", "GROUP", "cleanup", "dead", "STREAMS", stream, ">")
+            self.call("XCLAIM", stream, "cleanup", "dead", 0, recipes.last_id(self.client, stream), "IDLE", LONG_TTL_MS)
             worker = self.start(recipes.clean_up_sessions, "w1", uploads)
             await_cleanup("live")
         with self.subTest("a gap"):

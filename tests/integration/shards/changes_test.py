@@ -62,6 +62,19 @@ class Parts(ChangesTestCase):
         self.assertEqual(self.changes("delete", "changes", "--all_parts").split(), names)
         self.assertEqual(list(self.column("slots")), ["changes:{3}"])
 
+    def test_parts_that_do_not_align_are_reported(self):
+        self.start(1)
+        self.create()
+        warning = "slots 0-16383 can only move together"
+        for parts in (8, 3):
+            done = self.cluster.run_cli("changes", "create", f"s{parts}", f"--parts={parts}", "--max_bytes=4kb")
+            self.assertEqual((done.returncode, warning in done.stderr), (0, parts == 3), done)
+        self.cluster.start_shard(2)
+        self.cluster.change("add", self.cluster.address_of(2), "--force")
+        self.assertRegex(self.cluster.change("rebalance"), f"uneven, with 0 to 16384 slots.*{warning}")
+        self.changes("delete", "s3", "--all_parts")
+        self.assertRegex(self.cluster.change("rebalance"), r"8192 slots moved\.$")
+
     def test_refused_commands_change_nothing(self):
         self.start(2)
         self.create()
