@@ -21,8 +21,8 @@ bool is_portable_name(std::string_view quoted) {
 }
 
 // Valkey reads the name of a new member as a JSON Pointer: "a/b" becomes two levels.
-bool is_portable_new_name(std::string_view quoted) {
-  return is_portable_name(quoted) && quoted.find_first_of("/~") == quoted.npos;
+bool is_misread_by_valkey(std::string_view new_name) {
+  return new_name.find_first_of("/~") != new_name.npos;
 }
 
 class JsonPatchWriter {
@@ -40,8 +40,11 @@ class JsonPatchWriter {
     }
     // Members are added before others go: Redis deletes a key whose root JSON.DEL leaves empty.
     if (now.is_object()) {
-      for (const Value& member : change.inserted)
+      for (const Value& member : change.inserted) {
+        if (is_misread_by_valkey(member.name()))
+          out_.add_obstacle(ReplicationObstacle::json_member_name(key_));
         set(fmt::format("{}[{}]", path, member.name()), member);
+      }
     }
     data::json::Children at(now);
     uint32_t erased = 0;
@@ -82,7 +85,9 @@ class JsonPatchWriter {
         container.children.size() + (adds_members ? container.inserted.size() : 0);
     return (commands > 1 &&
             commands * (kBytesPerCommand + key_.size() + path.size()) > container.old_bytes) ||
-           !std::ranges::all_of(container.inserted, is_portable_new_name, &Value::name) ||
+           !std::ranges::all_of(container.inserted, is_portable_name, &Value::name) ||
+           (out_.expects_valkey() &&
+            std::ranges::any_of(container.inserted, is_misread_by_valkey, &Value::name)) ||
            !std::ranges::all_of(container.children | std::views::values, is_portable_name,
                                 &JsonChange::name);
   }

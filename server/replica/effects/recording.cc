@@ -31,6 +31,13 @@ ReplicationObstacle ReplicationObstacle::unportable_text(std::string_view key) {
           printable_key(key)};
 }
 
+ReplicationObstacle ReplicationObstacle::json_member_name(std::string_view key) {
+  return {Kind::kJsonMemberName,
+          "a JSON write was recorded for Redis before this Valkey replica connected; a full resync "
+          "resolves this",
+          printable_key(key)};
+}
+
 ReplicationObstacle ReplicationObstacle::idempotency() {
   return {Kind::kIdempotency,
           "a stream has idempotency state (XADD IDMP or XCFGSET), which requires the replica to "
@@ -75,6 +82,8 @@ ReplicationObstacle::Effect ReplicationObstacle::effect_on(const ReplicaHandshak
       return valkey ? Effect::kNone : Effect::kLacks;
     case Kind::kJson:
       return replica.has_modules ? Effect::kNone : Effect::kStops;
+    case Kind::kJsonMemberName:
+      return valkey ? Effect::kStops : Effect::kNone;
     case Kind::kBloom:  // Valkey's module has other filters
       return replica.has_modules && !valkey ? Effect::kNone : Effect::kStops;
   }

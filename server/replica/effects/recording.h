@@ -24,6 +24,7 @@ struct ReplicationObstacle {
     kIdempotency,
     kValkeyLibrary,
     kJson,
+    kJsonMemberName,
     kBloom
   };
   // What it means for a replica.
@@ -45,6 +46,7 @@ struct ReplicationObstacle {
   static ReplicationObstacle released_entries(std::string_view key);
   static ReplicationObstacle unportable_text(std::string_view key);
   static ReplicationObstacle idempotency();
+  static ReplicationObstacle json_member_name(std::string_view key);
   // Nothing if Redis can run the library.
   static std::optional<ReplicationObstacle> of_library(std::string_view code);
   // Nothing if a replica needs no module for a key of this type.
@@ -74,6 +76,9 @@ class RecordingWriter {
   };
   explicit RecordingWriter(Reader reader = Reader::kStockServer) : reader_(reader) {}
   bool is_for_shard() const { return reader_ == Reader::kShard; }
+  // All replicas share the commands. Once one may be Valkey, forms that it misreads are avoided.
+  void expect_valkey() { expects_valkey_ = true; }
+  bool expects_valkey() const { return expects_valkey_; }
 
   void add(uint32_t database, Args words);
   void add(uint32_t database, std::initializer_list<std::string_view> words) {
@@ -96,6 +101,7 @@ class RecordingWriter {
   bool stops_all() const { return item_.obstacles.contains(ReplicationObstacle::Kind::kForAll); }
 
   Reader reader_;
+  bool expects_valkey_ = false;
   Recording item_;
   size_t commands_ = 0;
   size_t bytes_max_ = SIZE_MAX;

@@ -85,6 +85,9 @@ Result<ReplicaLink*> ChangeFeed::attach(ReplicaLink::Connection connection, Args
                     kLinksMax));
   }
   const ReplicaHandshake::Server announced = handshake.server;
+  if (announced == ReplicaHandshake::Server::kValkey8 ||
+      announced == ReplicaHandshake::Server::kValkey9)
+    recorder_.out().expect_valkey();
   KnownReplica& replica = known(link);
   handshake.server = replica.server.value_or(announced);
   const auto offset = resumable_offset(args, handshake);

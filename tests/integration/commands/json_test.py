@@ -10,7 +10,7 @@ import tempfile
 import threading
 
 from tests.chaos.migration import Migrate, cli
-from tests.harness.cluster import Cluster, main
+from tests.harness.cluster import Cluster, main, until
 from tests.harness.external_replica import FAR, Followed
 from tests.integration.storage.external_replica_test import Reader
 
@@ -86,9 +86,16 @@ class JsonDocuments(Followed):
         self.ours.pipeline([("JSON.NUMINCRBY", "d", "$.items[?@.id==7].id", 2), ("JSON.DEL", "d")])
         self.assertEqual([reader.next_write() for _ in range(3)], ["SELECT 0", 'JSON.SET d $["items"][7]["id"] 9', "DEL d"])
 
-        # Valkey would make two levels of this name.
+        # Valkey would make two levels of these names.
         self.ours.pipeline([("JSON.SET", "e", "$", "{}"), ("JSON.SET", "e", "$['a/b']", 1)])
-        self.assertEqual([reader.next_write() for _ in range(2)], ["JSON.SET e $ {}", 'JSON.SET e $ {"a/b":1}'])
+        self.assertEqual([reader.next_write() for _ in range(2)], ["JSON.SET e $ {}", 'JSON.SET e $["a/b"] 1'])
+        valkey = self.enterContext(self.leader.connect())
+        self.assertEqual(valkey.call("REPLCONF", "version", "9.0.0"), "OK")
+        valkey.send("PSYNC", "?", -1)
+        until(lambda: b"+FULLRESYNC" in valkey.socket.recv(4096), 10, "Valkey has its snapshot")
+        self.ours.call("JSON.SET", "e", "$['c/d']", 2)
+        writes = (write for write in iter(reader.next_write, None) if write != "SELECT 0")
+        self.assertEqual(next(writes), 'JSON.SET e $ {"a/b":1,"c/d":2}')
         # It would drop the TTL with the root, and refuse a very long path.
         document = '{"%s":%%d}' % ("n" * 2000)
         self.ours.pipeline([("JSON.SET", "d", "$", document % 1), ("PEXPIREAT", "d", FAR), ("JSON.NUMINCRBY", "d", "$.*", 1), ("DEL", "d")])
