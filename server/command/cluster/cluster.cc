@@ -244,7 +244,7 @@ void cluster_slot_change(LocalContext& context) {
 
 void cluster_epoch_change(LocalContext& context) {
   context.reply.error(
-      "ERR the epoch cannot be set: it is the Raft term, which changes only through elections");
+      "ERR the epoch cannot be set: it changes only through elections and slot moves");
 }
 
 constexpr ArgDoc kSlotsArguments[] = {
@@ -326,7 +326,7 @@ std::span<const CommandSpec> cluster_subcommands() {
        .since = "3.0.0",
        .complexity = "O(N), where N is the number of members",
        .remark = "`cluster_state` is `ok` as long as this node knows which node is the leader. "
-                 "Epochs are Raft terms.",
+                 "Epochs grow with each election and slot move.",
        .tips = "nondeterministic_output"},
       {.name = "slots",
        .arity = 2,

@@ -175,6 +175,11 @@ std::vector<ClusterView> view_shards(const Host& host, const ClientState& client
                                         link_to(number, host.cluster.shard_links())));
     }
   }
+  // The highest epoch would not do: it stays the same when slots with a lower one move.
+  uint64_t version = 0;
+  for (const auto& [slots, owner] : topology.slots.ranges())
+    version += owner.epoch * (slots.last - slots.first + 1U);
+  for (ClusterView& view : shards) view.slot_map_version = version;
   return shards;
 }
 
@@ -219,7 +224,7 @@ std::string node_text(const ClusterView& view, const ClusterViewNode& node) {
   const std::string_view master = view.nodes.front().name;
   std::string text = fmt::format("{} {}@{} {} {} 0 {} {} {}", node.name, client_address(node),
                                  node.peer_port, node_flags(node), node.master ? "-" : master,
-                                 node.self ? 0 : node.last_reply_wall_ms, view.term,
+                                 node.self ? 0 : node.last_reply_wall_ms, view.epoch(),
                                  node.is_reachable() ? "connected" : "disconnected");
   if (node.master && !view.slots.empty()) text += ' ' + view.slots.text(' ');
   return text;
@@ -256,7 +261,8 @@ std::string cluster_info_text(const ClusterView& own, std::span<const ClusterVie
       "cluster_current_epoch:{}\r\n"
       "cluster_my_epoch:{}\r\n",
       own.has_leader && serves ? "ok" : "fail", slots, slots - failed, failed, nodes, size,
-      std::ranges::max(shards, {}, &ClusterView::term).term, own.term);
+      std::ranges::max(shards, {}, &ClusterView::epoch).epoch(),
+      own.term + shards.front().slot_map_version);
 }
 
 }  // namespace raftkv::server

@@ -39,10 +39,14 @@ struct ClusterViewNode {
 struct ClusterView {
   SlotSet slots;
   uint64_t term = 0;
+  // Grows with each slot move in the cluster. Only view_shards() sets it.
+  uint64_t slot_map_version = 0;
   uint64_t commit = 0;
   bool has_leader = false;
   std::vector<ClusterViewNode> nodes;  // never empty: the master first, then by id
 
+  // The config epoch. Clients such as valkey-glide scan a node again if it has changed meanwhile.
+  uint64_t epoch() const { return term + slot_map_version; }
   const ClusterViewNode* leader() const { return has_leader ? &nodes.front() : nullptr; }
 };
 

@@ -88,6 +88,21 @@ class ReshardingTestCase(unittest.TestCase):
         self.assertEqual(self.facts("slots"), before)
 
 
+class Epochs(ReshardingTestCase):
+    def test_each_move_raises_the_config_epoch_of_both_shards(self):
+        """A cluster scan relies on this. The last move involves a slot with a lower epoch than the earlier ones."""
+
+        def epoch(shard):
+            return int(shard.call("CLUSTER", "INFO").split(b"cluster_my_epoch:")[1].split()[0])
+
+        self.start()
+        for slot, to in ((1, 2), (1, 1), (2, 2)):
+            before = {shard: epoch(shard) for shard in (self.source, self.target)}
+            self.sharded.change("move", slot, "--to", to)
+            for shard, old in before.items():
+                self.assertGreater(epoch(shard), old)
+
+
 class UnderLoad(ReshardingTestCase):
     def test_one_shard_becomes_four_and_then_two_without_an_error_or_a_lost_write(self):
         self.start()
