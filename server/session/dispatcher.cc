@@ -147,6 +147,8 @@ std::optional<Execution> Dispatcher::share_change(const CommandSpec& spec, Args 
   if (!replica.executor().may_write()) return context_.wait.begin(WaitReason::kWritable);
   // When this shard joins, the state of the others replaces its own.
   if (!shard.shares_state()) return context_.refuse(shard.down_error(), &spec);
+  if (acl::loads_acl_file(spec) && shard.number() != 1)
+    return context_.refuse(acl::kForwardedLoadError, &spec);
   // MONITOR shows the change where its client is, and not again at shard 1.
   const bool shown = std::exchange(context_.shown_to_monitors, true) || context_.client.forwarded;
   if (!shown && replica.monitors().any()) context_.show_to_monitors(spec, args);

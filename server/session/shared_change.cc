@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/command/acl/changes.h"
 #include "server/replica/replica.h"
 #include "server/session/session.h"
 
@@ -207,6 +208,8 @@ void ForwardedChanges::accept(SharedChanges::Request request) {
     error =
         "NOPERM this command was forwarded to a node that requires a password, but this node has "
         "no password; configure the same password on this node";
+  } else if (acl::loads_acl_file(*spec) && request.from.shard != 1) {
+    error = acl::kForwardedLoadError;  // releases up to 1.1 forward it
   } else if (reservation == nullptr && is_full(changes_)) {
     error = "CLUSTERDOWN too many changes are pending";
   }

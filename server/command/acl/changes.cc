@@ -76,6 +76,10 @@ std::string encoded_user_rules(const UserRef& user) {
 
 }  // namespace
 
+bool loads_acl_file(const CommandSpec& spec) {
+  return spec.operation == StateOperation::kChangeUsers && spec.arity == 2;
+}
+
 bool is_secret_of_user_change(Args, size_t index) {
   return index > 1;
 }

@@ -31,4 +31,11 @@ std::vector<UserRef> apply_change(Users& users, Args logged, data::UndoLog& undo
 std::optional<std::vector<std::string>> setuser_for_requirepass(Args config_set,
                                                                 const Users& users);
 
+// True for ACL LOAD. It is never forwarded, because the file of another node may be outdated, and
+// would bring revoked passwords back.
+bool loads_acl_file(const CommandSpec& spec);
+inline constexpr std::string_view kForwardedLoadError =
+    "ERR ACL LOAD would read the aclfile of another node; update the file on the leader (of shard "
+    "1, if there are several shards), and connect to that node directly";
+
 }  // namespace raftkv::server::acl

@@ -242,7 +242,9 @@ constexpr CommandSpec kSubcommands[] = {
      .summary = "Replaces all users with the users defined in the `aclfile`.",
      .since = "6.0.0",
      .complexity = kPerUserComplexity,
-     .remark = "The leader reads its own copy of the file and replicates the users to all nodes.",
+     .remark =
+         "The leader reads its own copy of the file and replicates the users to all nodes. Not "
+         "allowed through the standalone port of a follower, or on any shard but shard 1.",
      .secret = is_secret_of_user_change},
     {.name = "save",
      .arity = 2,

@@ -177,6 +177,8 @@ void Item::change_users(const CommandSpec& spec, Args args, resp::ReplyWriter& r
   if (spec.cluster_version > state_.cluster_version()) {
     return on_result(RunResult::kNeedsUpgrade, spec, args);
   }
+  if (acl::loads_acl_file(spec) && requester_->client.proxied)
+    return stop(acl::kForwardedLoadError);
   depend_on_all();
   const size_t begin = reply.buffer().text().size();
   const std::vector<std::string> planned =

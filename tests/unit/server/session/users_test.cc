@@ -228,6 +228,10 @@ TEST(FirstUsers, ComeFromTheAclFileUntilTheFirstChange) {
   node.host().acl_file_field = "user admin on nopass +@all\nuser bad >sesame open";
   EXPECT_THAT(admin.call("ACL LOAD"), StartsWith("-ERR aclfile, line 2: Syntax error."));
   node.host().acl_file_field = "# a comment\r\nuser admin on nopass +acl\r\n";
+  admin.session().state().proxied = true;
+  EXPECT_THAT(admin.call("ACL LOAD"),
+              StartsWith("-ERR ACL LOAD would read the aclfile of another"));
+  admin.session().state().proxied = false;
   EXPECT_EQ(admin.call("ACL LOAD"), "+OK\r\n");
   EXPECT_EQ(admin.call("ACL USERS"), "*2\r\n$5\r\nadmin\r\n$7\r\ndefault\r\n");
 }

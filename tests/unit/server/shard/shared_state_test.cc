@@ -46,6 +46,14 @@ class SharedState : public Shards {
   }
 };
 
+TEST_F(SharedState, AnAclFileIsLoadedOnlyByTheNodeThatWasAsked) {
+  s.node.host().acl_file_field = "user app on >leaked";
+  EXPECT_THAT(ask(t, "ACL LOAD"), StartsWith("-ERR ACL LOAD would read the aclfile of another"));
+  EXPECT_THAT(ask(u, "AUTH app leaked"), StartsWith("-WRONGPASS"));
+  EXPECT_EQ(ask(s, "ACL LOAD"), kOk);
+  EXPECT_EQ(ask(u, "AUTH app leaked"), kOk);
+}
+
 TEST_F(SharedState, AChangeAtAnyShardIsAnsweredWhenAllHaveIt) {
   Follower of_s(Shard::options_of(1));
   Follower of_t(Shard::options_of(2));
