@@ -140,18 +140,6 @@ Result<> Authentication::start_users(Host& host) {
   replica_->access().audit().set_sink([this](Severity severity, const acl::Audit::Record& record) {
     events_.audit(severity, record.text, record.summary);
   });
-  if (!config_.acl_file.empty() && replica_->access().users().remembers()) {
-    LOG(INFO) << "users are now managed in the cluster, so --aclfile is used only by ACL LOAD";
-  }
-  if (const acl::Users& users = replica_->access().users(); users.remembers()) {
-    LOG_IF(WARNING, !config_.given.redis().users.empty())
-        << "the 'user' directives have no effect, because users were changed at runtime and are "
-           "now stored with the data; use ACL SETUSER instead";
-    LOG_IF(WARNING,
-           !config_.requirepass.empty() && !users.in_force().find(acl::kDefaultUser)->nopass())
-        << "requirepass has no effect, because a password was set at runtime and is now stored "
-           "with the data; use CONFIG SET requirepass instead";
-  }
   if (!passwords_.operator_hashes.empty()) {
     events_.audit(
         Severity::kWarning,

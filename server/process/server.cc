@@ -103,7 +103,8 @@ Result<> Server::start() {
   persistence_.start();
   peers_.refresh_member_addresses();
   bootstrap_.watch_links();
-  return authentication_.start_users(host_);
+  RAFTKV_TRY(authentication_.start_users(host_));
+  return declared_settings_.start();
 }
 
 void Server::start_timer_and_signals() {

@@ -41,7 +41,9 @@ bool Replica::end_turn() {
   gossip_.send();
   // Tells a leader's ACL users that the whole log is applied. Otherwise they could wait for an
   // index from before the restart, which a log that an operator has truncated does not reach.
-  if (state_.users().remembers() && executor_.is_ready_leader()) state_.users().applied(UINT64_MAX);
+  // UINT64_MAX is reserved for the users that DeclaredSettings keeps in force beyond this point.
+  if (state_.users().remembers() && executor_.is_ready_leader())
+    state_.users().applied(UINT64_MAX - 1);
   const bool confirms_logins = logins_.end_turn();
   versions_.advance();
   synchronize_clock();

@@ -284,7 +284,7 @@ Result<> GivenSettings::read_line(const std::string& name, const Line& line) {
   }
   const auto value = parse_setting(*spec, line.value);
   if (!value) return wrong(fmt::format("{} = {}: {}", name, line.value, value.error().text));
-  if (!command_line_.contains(name)) lines_.emplace(name, line);
+  if (!command_line_.contains(name) && !image_flags_.contains(name)) lines_.emplace(name, line);
   return {};
 }
 

@@ -1,11 +1,18 @@
 // Puts the cluster-wide settings of this node's flags and files into effect. A single node applies
 // them at each start. A larger cluster applies them only as its first write, because its nodes may
-// disagree, and a failover must not change a setting. Main thread, without the consensus lock.
+// disagree, and a failover must not change a setting.
+//
+// A single node does the same with the users and the password of a Redis configuration. It lists
+// the names of all that it declares in DATA_DIR/.declared, to notice when a line has been deleted.
+// Main thread, without the consensus lock.
 #pragma once
 
+#include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
+#include "server/command/acl/users.h"
 #include "server/process/loop/event_reporter.h"
 #include "server/replica/replica_views.h"
 #include "server/settings/config.h"
@@ -18,6 +25,8 @@ class DeclaredSettings {
   DeclaredSettings(const Config& config, const ReplicaSlot& replica, EventReporter& events)
       : config_(config), replica_(replica), events_(events) {}
 
+  // Call this once the stored users are loaded, before any client is served. Blocks.
+  Result<> start();
   // Call this after each Replica::end_turn(), before the commands that have waited for a new leader
   // are executed. True if the replica needs another turn.
   bool apply();
@@ -25,13 +34,32 @@ class DeclaredSettings {
   void report_differences();
 
  private:
-  std::vector<std::string> differing_names() const;
+  using Names = std::set<std::string>;       // "maxmemory-policy", "user alice"
+  using Command = std::vector<std::string>;  // as in the log; empty if nothing has to change
+
+  Result<> read_users();
+  void write_names(const Names& names) const;
+  Command plan_settings() const;
+  Command override_users(acl::UserSet stored);
+  void execute(const Command& command);
+  void finish_start();
+  void warn_about_stored_users() const;
 
   const Config& config_;
   const ReplicaSlot& replica_;
   EventReporter& events_;
 
-  bool starts_alone_ = true;  // until the first attempt, or until another member is seen
+  std::string acl_text_;  // the declared users
+  bool declares_password_ = false;
+  Names declared_;
+  Names deleted_;  // declared at an earlier start, but not at this one
+
+  bool starts_alone_ = false;  // until the declarations are committed, or another member is seen
+  raft::Index last_index_at_start_ = 0;
+  bool overrides_users_ = false;
+  Command user_change_;
+  std::optional<uint64_t> planned_changes_;  // UserSet::changes when user_change_ was computed
+  std::optional<data::UndoLog::Position> executed_at_;
   raft::Term attempted_term_ = 0;
   std::string reported_;
 };

@@ -2,9 +2,14 @@
 
 #include <fmt/format.h>
 #include <glog/logging.h>
+#include <sys/socket.h>
+#include <unistd.h>
 
+#include <algorithm>
 #include <filesystem>
 
+#include "base/descriptor.h"
+#include "base/settings_text.h"
 #include "storage/disk/replace_file.h"
 #include "storage/log/identity.h"
 
@@ -12,6 +17,9 @@ namespace raftkv::server {
 namespace {
 
 constexpr char kImportRecordSuffix[] = ".imported";
+// Exists from a first start with a busy default port until a start that finds the port free. It
+// contains the modification time that the RDB file had at first.
+constexpr char kBusyPortRecord[] = "/.port-was-busy";
 
 // A file that cannot be examined, or a dangling link, must not be taken for an absent file.
 bool may_exist(const std::string& path) {
@@ -30,12 +38,55 @@ std::string find_append_only_data(const RedisOptions& redis) {
   return "";
 }
 
+bool is_default_port_busy(const Config& config) {
+  return std::ranges::any_of(config.redis.default_listeners, [](const ListenRequest& request) {
+    const auto address = listen_address(request);
+    if (!address) return false;
+    const Descriptor probe(::socket(address->ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0));
+    const int on = 1;
+    ::setsockopt(probe.get(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
+    return ::bind(probe.get(), reinterpret_cast<const sockaddr*>(&*address), sizeof *address) !=
+               0 &&
+           errno == EADDRINUSE;
+  });
+}
+
+std::string dump_path(const Config& config) {
+  return config.given.redis().in_dir(config.given.redis().dbfilename);
+}
+
+std::string modification_time(const std::string& path) {
+  std::error_code unused;
+  return std::to_string(std::filesystem::last_write_time(path, unused).time_since_epoch().count());
+}
+
+// A busy default port must not prevent a start, because any program may hold it. If that program
+// was the Redis to be replaced, this node must not take over its clients with outdated data.
+Result<> check_for_final_dump(const Config& config) {
+  const std::string record = config.data_dir + kBusyPortRecord;
+  if (!may_exist(record) || is_default_port_busy(config)) return {};
+  const std::string dump = dump_path(config);
+  if (may_exist(dump) && settings_text::read(record).value_or("") != modification_time(dump)) {
+    return wrong(fmt::format(
+        "{0} has data that this node lacks, because Redis was still running when the node first "
+        "started. To import the file, run 'mv {1} {1}.old; rm -f {0}{2}'. To keep this node's data "
+        "instead, run 'rm {3}'",
+        dump, config.data_dir, kImportRecordSuffix, record));
+  }
+  ::unlink(record.c_str());
+  return {};
+}
+
 }  // namespace
+
+bool has_redis_style_directory(const Config& config) {
+  return may_exist(config.data_dir + kRedisStyleMarker);
+}
 
 Result<std::string> find_redis_dump(const Config& config) {
   if (!config.redis.adopts_data) return "";
   const RedisOptions& redis = config.given.redis();
-  const std::string dump = redis.in_dir(redis.dbfilename);
+  const std::string dump = dump_path(config);
   const auto identity = RAFTKV_TRY(storage::peek_identity(config.data_dir));
   if (identity && identity->has_cluster()) return identity->import_pending ? dump : "";
   const bool has_dump = may_exist(dump);
@@ -66,21 +117,29 @@ Result<> mark_redis_style(const Config& config) {
   if (identity) return {};
   std::error_code error;
   std::filesystem::create_directories(config.data_dir, error);
-  if (!error) return storage::replace_file(config.data_dir + kRedisStyleMarker, "");
-  return make_error(code_of_errno(error.value()),
-                    fmt::format("could not create the data directory {}: {}; make its parent "
-                                "writable for this user, or specify a different --dir",
-                                config.data_dir, error.message()));
+  if (error) {
+    return make_error(code_of_errno(error.value()),
+                      fmt::format("could not create the data directory {}: {}; make its parent "
+                                  "writable for this user, or specify a different --dir",
+                                  config.data_dir, error.message()));
+  }
+  const std::string record = config.data_dir + kBusyPortRecord;
+  ::unlink(record.c_str());  // from a start that has failed
+  if (config.redis.adopts_data && is_default_port_busy(config)) {
+    RAFTKV_TRY(storage::replace_file(record, modification_time(dump_path(config))));
+  }
+  return storage::replace_file(config.data_dir + kRedisStyleMarker, "");
 }
 
 Result<> record_redis_import(const Config& config) {
-  const RedisOptions& redis = config.given.redis();
-  const std::string dump = redis.in_dir(redis.dbfilename);
+  if (!config.redis.adopts_data) return {};
+  RAFTKV_TRY(check_for_final_dump(config));
+  const std::string dump = dump_path(config);
   const std::string record = dump + kImportRecordSuffix;
-  if (!config.redis.adopts_data || !may_exist(dump)) return {};
+  if (!may_exist(dump)) return {};
   const auto identity = RAFTKV_TRY(storage::peek_identity(config.data_dir));
   const bool imported = identity && !identity->import_digest.empty();
-  if (imported && !may_exist(record) && may_exist(config.data_dir + kRedisStyleMarker)) {
+  if (imported && !may_exist(record) && has_redis_style_directory(config)) {
     return storage::replace_file(
         record, fmt::format("RaftKV created {} from an RDB file with {}.\n", config.data_dir,
                             identity->import_digest));

@@ -13,11 +13,13 @@ namespace raftkv::server {
 // without the latest data. Changes no file.
 Result<std::string> find_redis_dump(const Config& config);
 
+bool has_redis_style_directory(const Config& config);
 // Call this before a new data directory gets its identity: see kRedisStyleMarker.
 Result<> mark_redis_style(const Config& config);
 
 // Call this at each start, after the import and before serving. Durably records a finished import
-// beside the RDB file, and warns about a file that was not imported.
+// beside the RDB file, and warns about a file that was not imported. Fails if Redis was still
+// running at the first start, and has saved since.
 Result<> record_redis_import(const Config& config);
 
 }  // namespace raftkv::server

@@ -31,7 +31,7 @@ def setUpModule():
 def call(*words, port=6379, host=HOST, login=(), tls=None):
     with Connection(port if isinstance(port, str) else (host, port), SECONDS, tls) as client:
         if login:
-            assert client.call("AUTH", *login) == "OK"
+            assert (reply := client.call("AUTH", *login)) == "OK", reply
         return client.call(*words)
 
 
@@ -136,15 +136,6 @@ class Directives(InFolder):
         self.assertEqual(call("SET", "x", 1, login=["--hunter2"]), "OK")
         self.assertNotIn("hunter2", Path(f"/proc/{node.pid}/cmdline").read_text() + node.log())
 
-    def test_an_edited_password_applies_unless_another_was_set_at_runtime(self):
-        with self.running("--requirepass", "first"):
-            self.assertEqual(call("ACL", "SETUSER", "app", login=["first"]), "OK")
-        with self.running("--requirepass", "second"):
-            self.assertIn("WRONGPASS", call("AUTH", "first"))
-            self.assertEqual(call("CONFIG", "SET", "requirepass", "third", login=["second"]), "OK")
-        log = self.start("--requirepass", "second", "--user", "app", "off").log()
-        self.assertRegex(log, "'user' directives have no effect.*\n.*requirepass has no effect")
-
     def test_a_daemon_has_a_pidfile_and_a_logfile_that_can_be_rotated(self):
         conf = self.write("redis.conf", "bind 127.0.0.1 -::1", "port 6379", "daemonize yes", "pidfile pid", "logfile log")
         self.assertEqual(self.run_to_end(conf).returncode, 0)
@@ -160,6 +151,49 @@ class Directives(InFolder):
         with self.assertRaises(ConnectionLost):
             call("SHUTDOWN")
         until(lambda: not pidfile.exists() and "is exiting" in log.read_text(), 30, "a clean exit")
+
+
+class DeclaredUsers(InFolder):
+    def test_requirepass_replaces_a_password_that_was_set_at_runtime(self):
+        with self.running("--requirepass", "first"):
+            self.assertEqual(call("CONFIG", "SET", "requirepass", "leaked", login=["first"]), "OK")
+        self.start("--requirepass", "second", awaited="")
+        # These logins span the replay of the log and the commit of the change.
+        until(lambda: 6379 in listening_ports(), 30, "the port is open", pause=0)
+        with Connection((HOST, 6379), SECONDS) as client:
+            self.assertEqual({client.call("AUTH", "second") for _ in range(200)}, {"OK"})
+        self.assertEqual(call("SET", "x", 1, login=["second"]), "OK")
+        self.assertIn("WRONGPASS", call("AUTH", "leaked"))
+        self.assertIn("NOAUTH", call("GET", "x"))
+        self.assertEqual(call("CONFIG", "SET", "requirepass", "third", login=["second"]), "OK")
+        self.assertIn("WRONGPASS", call("AUTH", "second"))
+
+    def check_edits(self, *flag):
+        def valid_logins():
+            self.assertEqual(call("SET", "x", 1, login=["admin"]), "OK")
+            return [login for login in ("app old", "app new", "gone x", "added x", "runtime x") if call("AUTH", *login.split()) == "OK"]
+
+        with self.running(*flag, self.write("users", "user app on >old", "user gone on >x")):
+            self.assertEqual([call("ACL", "SETUSER", "runtime", "on", ">x"), call("CONFIG", "SET", "requirepass", "admin")], ["OK", "OK"])
+        with self.running(*flag, self.write("users", "user app on >new", "user added on >x")):
+            self.assertEqual(valid_logins(), ["app new", "added x", "runtime x"])
+            self.assertEqual(call("ACL", "SETUSER", "gone", "on", ">x", login=["admin"]), "OK")
+        self.refusal(*flag, self.write("users", "user app of"))
+        self.start(*flag, self.write("users"))
+        self.assertEqual(valid_logins(), ["gone x", "runtime x"])
+
+    def test_edited_and_deleted_directives_apply_and_other_users_stay(self):
+        self.check_edits()
+
+    def test_so_do_the_lines_of_an_aclfile(self):
+        self.check_edits("--aclfile")
+
+    def test_a_settings_file_of_raftkv_still_yields_to_the_stored_password(self):
+        flag = "--config=" + self.write("raftkv.conf", "requirepass = old", f"standalone_listen = {HOST}:6379")
+        with self.running(flag):
+            self.assertEqual(call("CONFIG", "SET", "requirepass", "new", login=["old"]), "OK")
+        self.start(flag, "--port", "6380", awaited="requirepass has no effect")
+        self.assertEqual(call("SET", "x", 1, login=["new"]), "OK")
 
 
 class Ports(InFolder):
@@ -236,9 +270,11 @@ class ClusterWideSettings(InFolder):
         flag = "--config=" + self.write("raftkv.conf", "maxmemory_policy = volatile-ttl")
         with self.running(flag):
             self.assertEqual([setting("maxmemory-policy"), setting("lfu-log-factor")], ["volatile-ttl", "3"])
+            self.assertEqual(setting("notify-keyspace-events"), "", "a setting that is no longer declared returns to its default")
+            self.assertEqual(call("CONFIG", "SET", "notify-keyspace-events", "Kg"), "OK")
             self.assertEqual([call("CONFIG", "SET", "maxmemory-policy", "allkeys-lfu"), call("CONFIG", "REWRITE")], ["OK", "OK"])
         self.start(flag)
-        self.assertEqual(setting("maxmemory-policy"), "allkeys-lfu")
+        self.assertEqual([setting("maxmemory-policy"), setting("notify-keyspace-events")], ["allkeys-lfu", "gK"])
 
     def test_in_a_cluster_they_are_only_the_initial_values(self):
         with Cluster(3, ["--maxmemory-policy=allkeys-lru"]) as cluster:
@@ -278,6 +314,19 @@ class ExistingData(InFolder):
         self.start()
         self.assertEqual(call("LLEN", "jobs"), 2)
 
+    def test_a_node_that_started_beside_redis_does_not_take_its_port_with_outdated_data(self):
+        for length in 2, 4:  # at first, Redis has not saved yet
+            with socket.create_server((HOST, 6379)), self.running(awaited="is running release"):
+                self.leave_redis_data()
+            subprocess.run(self.refusal().split("To import the file, run '")[1].split("'")[0], shell=True, cwd=self.home, check=True)
+            with self.running():
+                self.assertEqual(call("LLEN", "jobs"), length)
+            subprocess.run("rm -r raftkv-data* dump.rdb.imported", shell=True, cwd=self.home, check=True)
+        with socket.create_server((HOST, 6379)), self.running(awaited="is running release"):
+            pass
+        self.start()
+        self.assertEqual(call("LLEN", "jobs"), 4, "another program had the port")
+
     def test_a_failed_or_interrupted_import_is_repeated(self):
         dump = self.leave_redis_data()
         whole = dump.read_bytes()
@@ -312,7 +361,9 @@ class ExistingData(InFolder):
         self.program = ["env", f"PATH={os.path.dirname(SERVER)}:{os.environ['PATH']}", "sh", script]
         with self.running("--log_format=json"):
             self.assertEqual([call("RPUSH", "jobs", "c"), setting("protected-mode")], [3, "no"])
-        self.start("valkey-server", self.write("redis.conf", "dir ./", "protected-mode yes", "bind 127.0.0.1"))
+        # The image's flags override this file, so its line must not open the image's public address.
+        flag = "--config=" + self.write("raftkv.conf", f"listen = {HOST}:7001")
+        self.start("valkey-server", self.write("redis.conf", "dir ./", "protected-mode yes", "bind 127.0.0.1"), flag)
         self.assertEqual([call("LLEN", "jobs"), setting("protected-mode")], [3, "yes"])
         self.assertEqual(listening_ports(), {6379})
 
