@@ -37,9 +37,6 @@ ENV RAFTKV_ADDRESS_FILE=/dev/shm/raftkv-address
 HEALTHCHECK --interval=5s --timeout=10s --start-period=10s --retries=3 \
     CMD if [ -s "$RAFTKV_ADDRESS_FILE" ]; then (cat "$RAFTKV_ADDRESS_FILE"; echo PING) | xargs -d '\n' redis-cli; \
         else redis-cli -h 127.0.0.1 -p "${RAFTKV_PORT:-7001}" PING; fi
-# Ports 7001, 8001 and 17001 can be published too. They are not listed, because with Podman, Testcontainers waits
-# until every listed port is published.
-EXPOSE 6379
 # SIGTERM ends the server cleanly.
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["raftkv-entrypoint"]
@@ -54,6 +51,7 @@ RUN groupmod --non-unique --gid 999 redis \
 ENV RAFTKV_DROP_PRIVILEGES=1
 WORKDIR /data
 VOLUME /data
+EXPOSE 6379
 
 FROM runtime
 # The mode lets any --user write to a new volume.
@@ -62,3 +60,5 @@ RUN install -d -m 1777 -o raftkv -g raftkv /data
 USER 10001
 WORKDIR /data
 VOLUME /data
+# Standalone clients, cluster clients, HTTP and peers, when no flag says otherwise.
+EXPOSE 6379 7001 8001 17001

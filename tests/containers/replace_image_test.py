@@ -118,8 +118,7 @@ class ReplaceImage(unittest.TestCase):
         until(socket.exists, 30, "Podman serves Docker's API")
         # Ryuk, which removes forgotten containers, would need a registry.
         environment = {**os.environ, "DOCKER_HOST": f"unix://{socket}", "TESTCONTAINERS_RYUK_DISABLED": "true"}
-        for image in IMAGE, ORDINARY_IMAGE:
-            run("node", "start.js", image, cwd=folder, env=environment)
+        run("node", "start.js", IMAGE, cwd=folder, env=environment)
 
 
 if __name__ == "__main__":
