@@ -71,3 +71,15 @@ check reached identity NEVER=slot_is_taken_from_its_owner TRUST_CLIENTS
 check reached identity NEVER=two_owners TRUST_OUTDATED_MAPS
 check reached identity NEVER=handoff_to_group_without_keys HANDOFF_BY_NUMBER
 check reached identity NEVER=two_owners PLAN_BEFORE_GRANT
+
+check safe fencing
+check reached fencing NEVER=slot_has_returned
+check reached fencing NEVER=slot_is_stranded HANDOFF_WITHOUT_LINK
+check reached fencing NEVER=two_owners_after_contact IGNORE_CLAIMS
+check reached fencing NEVER=serves_without_keys ACCEPT_ANY_SLOT
+check reached fencing NEVER=lost_write_is_ignored IGNORE_POSITIONS
+check reached fencing NEVER=rival_is_ignored IGNORE_RIVALS
+check reached fencing NEVER=healthy_shard_stops ANY_CLAIM
+check reached fencing NEVER=healthy_shard_stops CLAIM_BY_EPOCH
+check reached fencing NEVER=healthy_shard_stops JUDGE_WITHOUT_ROUND
+check reached fencing NEVER=healthy_shard_stops ALWAYS_SUPERSEDE
