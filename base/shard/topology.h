@@ -151,7 +151,7 @@ struct ShardRecord {
   uint64_t definitions_version = 0;
   bool definitions_settled = true;
   // These three are set only while it is detached.
-  bool replaced = false;                  // another group has a later grant for its number
+  bool replaced = false;                  // it was replaced, superseded or reverted
   int64_t data_time_ms = 0;               // Unix time of its newest data; 0: not known
   std::vector<RestoredSlots> restored{};  // the slots for which all archives were searched
   // Its own entry always has the grant with which this group has joined.

@@ -19,7 +19,8 @@ constexpr std::pair<std::string_view, KnownError> kErrorsByCode[] = {
      {Rule::kPassword,
       "Check --user and the password (--password_file, RAFTKV_PASSWORD or REDISCLI_AUTH). If other "
       "nodes accept this password for the default user, add it to this node's --requirepass_file "
-      "and send the node SIGHUP (systemctl reload raftkv)."}},
+      "and send the node SIGHUP (systemctl reload raftkv). A restored node has the passwords of "
+      "its backup; see *Locked out* in docs/operating/security.md."}},
     {"NOPERM",
      {Rule::kPassword,
       "Specify a --user that is allowed to run this command, or grant the permission with ACL "

@@ -75,7 +75,13 @@ Result<std::vector<ChangeEvent>> ChangeReader::read(int64_t count_max) {
   const Reply reply = RAFTKV_TRY(client_->command(xread));
   std::vector<ChangeEvent> events;
   has_ended_ = saw_end_ && reply.elements.empty();
-  if (reply.elements.empty()) return events;
+  if (reply.elements.empty()) {
+    // XREAD also waits for a stream that was lost or rolled back with its shard.
+    if (has_ended_ || RAFTKV_TRY(seek(position_))) return events;
+    return std::unexpected(
+        "the stream no longer exists: it was deleted, or its shard was replaced. Run 'raftkv-cli "
+        "changes list', and resynchronize any data derived from the stream");
+  }
   for (const Reply& entry : reply.elements[0].elements.at(1).elements) {
     ChangeEvent event = parse_change_event(entry);
     if (position_ != ChangeId() && event.id.number != position_.number + 1) {

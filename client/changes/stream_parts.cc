@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cctype>
 #include <string>
 
 #include "base/printable_key.h"
@@ -28,6 +29,31 @@ ChangeRule make_part(const RuleMap& map, const ChangeRule& whole, SlotRange slot
     if (slots.contains(key_slot(part.stream)) && std::ranges::none_of(map.rules, has_same_stream))
       return part;
   }
+}
+
+// One word for bash.
+std::string shell_word(std::string_view bytes) {
+  const auto is_plain = [](unsigned char c) {
+    return std::isalnum(c) != 0 || std::string_view(":._-/").contains(static_cast<char>(c));
+  };
+  if (std::ranges::all_of(bytes, is_plain)) return std::string(bytes);
+  std::string word = "$'";
+  for (const unsigned char c : bytes)
+    word += is_plain(c) ? std::string(1, static_cast<char>(c)) : fmt::format("\\x{:02x}", c);
+  return word + "'";
+}
+
+std::string create_command(const ChangeRule& whole, size_t parts) {
+  std::string ops;
+  for (size_t op = 0; op < std::size(kChangeOpNames); ++op) {
+    if (whole.reports(static_cast<ChangeOp>(op)))
+      ops.append(ops.empty() ? "" : ",").append(kChangeOpNames[op]);
+  }
+  return fmt::format(
+      "raftkv-cli changes create {} --db={} --prefix={} --only={} --values={} --max_bytes={} "
+      "--parts={}{}",
+      shell_word(whole.stream), whole.database, shell_word(whole.prefix), ops,
+      whole.value_bytes_max, whole.bytes_max, parts, whole.keep ? " --keep_unacknowledged" : "");
 }
 
 }  // namespace
@@ -109,6 +135,33 @@ Result<std::vector<ChangeRule>> plan_parts(const RuleMap& map, const ChangeRule&
   }
   sort_by_first_slot(parts);
   return parts;
+}
+
+Result<std::vector<MissingParts>> find_missing_parts(ClusterAdmin& cluster) {
+  const RuleMap map = RAFTKV_TRY(read_rule_map(cluster));
+  std::vector<MissingParts> all;
+  for (const ChangeRule& rule : map.rules) {
+    ChangeRule whole = rule;
+    whole.stream = rule.stream.substr(0, rule.stream.rfind(":{"));
+    const std::vector<ChangeRule> parts = find_parts(map, whole);
+    if (parts.empty() || parts.front() != rule) continue;
+    SlotSet missing = SlotSet::all();
+    size_t widest = 1;
+    for (const ChangeRule& part : parts) {
+      missing = missing - SlotSet(part.slots);
+      widest = std::max(widest, SlotSet(part.slots).size());
+    }
+    if (missing.empty()) continue;
+    // The original number of parts is not stored. A count of 1 fits any existing parts.
+    size_t count = (kSlotCount + widest / 2) / widest;
+    if (count > kChangeRulesMax || !plan_parts(map, whole, count)) count = 1;
+    all.push_back({fmt::format("The change stream {} has no part for slots {}, so writes to those "
+                               "slots produce no events.",
+                               printable_key(whole.stream), slots_text(missing)),
+                   "Create the missing parts, then resynchronize their readers: " +
+                       create_command(whole, count)});
+  }
+  return all;
 }
 
 }  // namespace raftkv::client

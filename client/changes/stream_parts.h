@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstddef>
+#include <string>
 #include <vector>
 
 #include "base/error.h"
@@ -29,5 +30,13 @@ std::vector<ChangeRule> find_parts(const RuleMap& map, const ChangeRule& whole);
 // Fails if a shard has no room for its parts.
 Result<std::vector<ChangeRule>> plan_parts(const RuleMap& map, const ChangeRule& whole,
                                            size_t count);
+
+// A stream whose parts do not cover all slots, as after a shard was replaced.
+struct MissingParts {
+  std::string what;
+  std::string advice;  // has the command that creates them
+};
+// Fails like read_rule_map().
+Result<std::vector<MissingParts>> find_missing_parts(ClusterAdmin& cluster);
 
 }  // namespace raftkv::client

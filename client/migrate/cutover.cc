@@ -10,6 +10,7 @@
 
 #include "base/check.h"
 #include "base/plural.h"
+#include "base/shard/topology.h"
 #include "client/migrate/consumer_groups.h"
 #include "client/migrate/cutover_machine.h"
 #include "client/migrate/fence.h"
@@ -19,6 +20,27 @@
 
 namespace raftkv::client {
 namespace {
+
+// Before the first shard leaves import mode, the others log this token. It proves to a later run
+// that a cutover found all copies complete, and it is void once any shard has been replaced.
+Result<std::string> cutover_token(Target& first) {
+  const Reply state = RAFTKV_TRY(first.call({"RAFT.SHARD", "STATE"}));
+  const auto record = RAFTKV_TRY(ShardRecord::decode(state.field("record").text));
+  uint64_t grants = 0;
+  for (const auto& [number, shard] : record.topology.shards) {
+    if (!record.topology.slots.slots_of(number).empty()) grants ^= shard.grant.token;
+  }
+  return fmt::format("cutover-{:016x}", grants);
+}
+
+std::unexpected<Error> left_import_error(const Target& target) {
+  return std::unexpected<Error>(fmt::format(
+      "shard {} is not in import mode, and there is no record of a cutover with the current "
+      "shards. If a shard was replaced, it may lack keys. Nothing was changed.\n"
+      "Run 'raftkv-cli migrate abort'. If clients already write to this cluster, keep its data, "
+      "and find the missing keys with 'raftkv-cli compare'. Otherwise, start the migration again.",
+      target.shard()));
+}
 
 // The steps of a cutover that concern one target, of which each shard is one.
 class CutoverPart {
@@ -33,7 +55,7 @@ class CutoverPart {
   Target& target() { return target_; }
   const ImportStatus& import() const { return import_; }
   // True if it has ended raftkv-cli migrate.
-  bool has_taken_over() const { return writer_.has_value(); }
+  bool has_taken_over() const { return writer_.has_value() || has_logged_cutover_; }
   bool has_skipped_a_key() const {
     return !import_.progress.skipped.empty() || (writer_ && writer_->has_skipped_a_key());
   }
@@ -78,6 +100,12 @@ class CutoverPart {
     const Result<> done =
         compares_all || import_.progress.needs_comparison ? repair() : copy_groups();
     return done && writer_ ? writer_->commit() : done;
+  }
+
+  Result<> log_cutover(const std::string& token) {
+    has_logged_cutover_ = true;
+    return without_value(
+        target_.call({"RAFT.IMPORT", "BEGIN", token, import_.source, import_.token}));
   }
 
   Result<Reply> end_import() {
@@ -129,6 +157,7 @@ class CutoverPart {
   std::optional<LiveMigration> writer_;
   KeysByDatabase streams_;  // with consumer groups
   uint64_t listed_group_changes_ = 0;
+  bool has_logged_cutover_ = false;
 };
 using CutoverParts = std::list<CutoverPart>;
 
@@ -199,7 +228,7 @@ class Cutover {
       case kCheckingFence:
         return fence_.check();
       case kDeciding:
-        return without_value(parts_.front().end_import());
+        return decide();
       case kEndingOthers:
         return end_others();
       case kInspecting:
@@ -255,6 +284,7 @@ class Cutover {
   Result<> check() {
     skip_.merge(import_.progress.skip);
     skip_.merge(plan_.skip);
+    if (parts_.size() > 1) token_ = RAFTKV_TRY(cutover_token(target_));
     RAFTKV_TRY(for_each_part(&CutoverPart::check_complete));
     if (const auto can = plan_.writers_stopped ? Result<>() : fence_.prepare(); !can) {
       return std::unexpected(can.error().text +
@@ -287,6 +317,11 @@ class Cutover {
     if (!skip_.functions) RAFTKV_TRY(copy_functions(shards_, target_));
     // Last, because the fence does not stop a resharding.
     return check_slots_stable(shards_);
+  }
+
+  Result<> decide() {
+    for (CutoverPart& part : parts_ | std::views::drop(1)) RAFTKV_TRY(part.log_cutover(token_));
+    return without_value(parts_.front().end_import());
   }
 
   Result<> end_others() {
@@ -344,6 +379,7 @@ class Cutover {
   Reporter& reporter_;
   Fence fence_;
   SkipRules skip_;
+  std::string token_;  // cutover_token()
   Address reverse_to_;
   Clock::time_point prepared_at_;
   CutoverMachine machine_{{.dry_run = plan_.dry_run,
@@ -352,7 +388,7 @@ class Cutover {
                            .reverse = plan_.reverse.has_value()}};
 };
 
-// Only the fence proves that a cutover has begun, and that the source has no newer writes.
+// Only the fence proves that the source has no newer writes.
 Result<> keep_fence(const CutoverPlan& plan, const std::string& name, Reporter& reporter) {
   const auto source = RAFTKV_TRY(plan.source(name));
   auto shards = RAFTKV_TRY(open_primaries(source));
@@ -369,17 +405,18 @@ Result<> finish_interrupted(const CutoverPlan& plan, std::vector<Target>& target
   std::string source;
   for (Target& target : targets) {
     const auto import = RAFTKV_TRY(target.labeled(target.import()));
-    if (import) source = import->source;
+    if (!import) continue;
+    if (import->token != RAFTKV_TRY(cutover_token(targets.front())))
+      return left_import_error(targets.front());
+    source = import->source;
   }
   if (source.empty()) return std::unexpected(kNoMigrationError);
   if (const auto kept = plan.writers_stopped ? Result<>() : keep_fence(plan, source, reporter);
       !kept) {
     return std::unexpected(fmt::format(
         "{}\n"
-        "Shard {} has left import mode, but other shards have not. Nothing was changed. If a "
-        "cutover was interrupted, stop all applications that write to the source, then rerun the "
-        "cutover with --writers_stopped. If the shard was replaced, some of its keys are missing; "
-        "run 'raftkv-cli migrate abort' and start over.",
+        "Shard {} has left import mode, but other shards have not. Nothing was changed. Stop all "
+        "applications that write to the source, then rerun the cutover with --writers_stopped.",
         kept.error().text, targets.front().shard()));
   }
   if (plan.dry_run) return {};
@@ -417,9 +454,10 @@ Result<> run_cutover(const std::vector<Address>& nodes, const CutoverPlan& plan,
   CutoverParts parts;
   for (const Target& found : targets) {
     Target target = found.clone(source->timeout);
-    auto running = RAFTKV_TRY(target.labeled(target.running_import()));
+    auto running = RAFTKV_TRY(target.labeled(target.import()));
+    if (!running) return left_import_error(target);
     auto sources = RAFTKV_TRY(target.labeled(target.own_sources(open_primaries(*source))));
-    parts.emplace_back(std::move(target), std::move(sources), std::move(running), reporter);
+    parts.emplace_back(std::move(target), std::move(sources), *std::move(running), reporter);
   }
   return Cutover(plan, shards, parts, reporter).run();
 }

@@ -385,16 +385,14 @@ Result<std::vector<CopyReport>> preview_abort(std::span<Target> targets) {
 }
 
 Result<bool> abort_migration(std::span<Target> targets) {
-  std::optional<bool> complete;
+  // Asks all shards before the first one changes. A replaced shard has left import mode early.
+  const auto copies = RAFTKV_TRY(preview_abort(targets));
   // A cutover begins with the first shard. So it can tell an interrupted abort from its own work.
   for (Target& target : std::views::reverse(targets)) {
     const auto import = RAFTKV_TRY(target.labeled(target.import()));
-    if (!import) continue;
-    complete = complete.value_or(true) && import->progress.following;
-    RAFTKV_TRY(target.call({"RAFT.IMPORT", "END", import->token}));
+    if (import) RAFTKV_TRY(target.call({"RAFT.IMPORT", "END", import->token}));
   }
-  if (!complete) return std::unexpected(kNoMigrationError);
-  return *complete;
+  return copies.size() == targets.size() && std::ranges::all_of(copies, &CopyReport::complete);
 }
 
 }  // namespace raftkv::client

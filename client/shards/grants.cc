@@ -1,5 +1,7 @@
 #include "client/shards/grants.h"
 
+#include <fmt/format.h>
+
 #include <random>
 #include <string>
 #include <thread>
@@ -38,7 +40,43 @@ Result<> ask_grantor(const char* subcommand, const std::string& proposed, ShardA
   }
 }
 
+Result<> check_link(ShardAdmin& one, ShardAdmin& other) {
+  Topology pair{.cluster_id = random_id(16),
+                .shards = {{1, one.report().self}, {2, other.report().self}}};
+  pair.slots.assign(SlotSet::all(), {.shard = 1});
+  for (const Deadline deadline = Clock::now() + one.timeout();;) {
+    const ShardAdmin* unreached = nullptr;
+    for (ShardAdmin* end : {&one, &other}) {
+      const auto reply = end->client().command(
+          {"RAFT.SHARD", "OFFER", end == &one ? "1" : "2", pair.encode(), "PROBE"}, Retry::kSafe);
+      if (reply) continue;
+      const std::string& error = reply.error().text;
+      if (error.starts_with("ERR wrong number of arguments")) return {};
+      if (!error.starts_with("NOLINK ")) return end->error("could not test its links: " + error);
+      unreached = end;
+    }
+    if (unreached == nullptr) return {};
+    if (Clock::now() >= deadline) {
+      return unreached->error(
+          fmt::format("receives no messages from shard {}. All nodes must have the same cluster "
+                      "secret and be able to reach each other's peer ports",
+                      (unreached == &one ? other : one).number()));
+    }
+    // Polls: a probe may be lost, so it is sent again.
+    std::this_thread::sleep_for(kShardPollInterval);
+  }
+}
+
 }  // namespace
+
+Result<> check_links(ShardAdmins these, ShardAdmins those) {
+  for (ShardAdmin* one : these) {
+    for (ShardAdmin* other : those) {
+      if (one != other) RAFTKV_TRY(check_link(*one, *other));
+    }
+  }
+  return {};
+}
 
 void list_with_new_grant(Topology& topology, uint32_t number, const ShardInfo& group) {
   std::random_device random;

@@ -15,6 +15,10 @@ using ShardAdmins = std::span<ShardAdmin* const>;
 // Lists `group` under `number`, with a new grant.
 void list_with_new_grant(Topology& topology, uint32_t number, const ShardInfo& group);
 
+// Fails unless each of `these` and each of `those` can exchange messages over their peer ports now.
+// Changes nothing. A leader of a release before 1.2 cannot be tested, and passes.
+Result<> check_links(ShardAdmins these, ShardAdmins those);
+
 // Lets `candidates` send their offers, and waits until each of `grantors` would accept the new
 // grants in `proposed`. That takes some seconds if a replaced shard has only just stopped. Changes
 // nothing.

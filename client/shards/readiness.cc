@@ -41,8 +41,13 @@ void add_usage(const Address& address, std::chrono::milliseconds timeout, Progra
   usage.failing_calls += report->cross_slot_calls;
   usage.plain_clients += report->plain_clients;
   const auto statistics = node.command({"INFO", "commandstats"}, Retry::kRead);
-  const auto was_called = [&statistics](std::string_view name) {
-    return statistics && statistics->text.contains(fmt::format("cmdstat_{}:", name));
+  const InfoText info(statistics ? statistics->text : "");
+  const auto calls = [&info](std::string_view name) {
+    return info_number(info_part(info.text(fmt::format("cmdstat_{}", name)), "calls")).value_or(0);
+  };
+  // A backup or an export sends one DBSIZE before each SAVE.
+  const auto was_called = [&calls](std::string_view name) {
+    return calls(name) > (name == "dbsize" ? calls("save") : 0);
   };
   for (const auto& [statistic, name] : kPerShardCommands) {
     if (was_called(statistic)) usage.per_shard_commands.insert(name);

@@ -19,7 +19,10 @@ namespace raftkv::client {
 Result<> Resharder::check(const MovePlan& plan) {
   if (plan.empty()) return {};
   RAFTKV_TRY(Spool().open(options_.spool_dir));
+  RAFTKV_TRY(check_logins());
+  RAFTKV_TRY(cluster_.check_coverage());
   std::map<uint32_t, int64_t> incoming_bytes;
+  std::map<uint32_t, std::vector<ChangeRule>> incoming_rules;
   for (const SlotMove& move : plan) {
     const auto from = cluster_.serving(move.from);
     const auto to = cluster_.serving(move.to);
@@ -28,7 +31,13 @@ Result<> Resharder::check(const MovePlan& plan) {
     ShardAdmin& target = **to;
     RAFTKV_TRY(source.refresh());
     RAFTKV_TRY(target.refresh());
-    RAFTKV_TRY(rules_moving_with(source.report().change_rules, move.slots));
+    RAFTKV_TRY(check_links(std::vector{&source}, std::vector{&target}));
+    RAFTKV_TRY(check_no_migration(source));
+    RAFTKV_TRY(check_no_migration(target));
+    const auto rules = RAFTKV_TRY(rules_moving_with(source.report().change_rules, move.slots));
+    std::ranges::copy(rules, std::back_inserter(incoming_rules[move.to]));
+    RAFTKV_TRY(check_rule_limits(target.report().change_rules, incoming_rules[move.to],
+                                 static_cast<uint64_t>(target.report().maxmemory)));
     Result<> may = check_clocks_agree(source.report(), target.report());
     if (may) may = check_compatible(target, source);
     incoming_bytes[move.to] += source.report().used_memory /
@@ -48,6 +57,14 @@ Result<> Resharder::check(const MovePlan& plan) {
     if (!may) return may;
   }
   return check_no_other_mover();
+}
+
+Result<> Resharder::check_logins() {
+  ShardAdmin* const first = RAFTKV_TRY(cluster_.serving(1));
+  for (auto& [number, shard] : cluster_.shards()) {
+    if (cluster_.serving(number)) RAFTKV_TRY(check_links(std::vector{first}, std::vector{&*shard}));
+  }
+  return {};
 }
 
 // This only saves time: the target itself refuses the batch that passes its limit.
@@ -141,26 +158,27 @@ Result<> Resharder::check_last_handoffs(uint32_t number) {
   return {};
 }
 
-Result<> Resharder::retire(uint32_t number) {
+Result<> Resharder::retire(uint32_t number, bool dry_run) {
   Topology topology = cluster_.topology();
   const auto found = cluster_.shards().find(number);
   if (found != cluster_.shards().end() && found->second && found->second->is_connected()) {
     ShardAdmin& shard = *found->second;
     RAFTKV_TRY(check_no_other_mover());
+    if (dry_run) return {};
     RAFTKV_TRY(abort_import(shard));
     RAFTKV_TRY(shard.call({"RAFT.SHARD", "LEAVE"}));
     RAFTKV_TRY(shard.refresh());
     topology.merge(shard.record().topology);
     cluster_.shards().erase(found);
   } else if (topology.is_live(number)) {
-    return revoke(number);
+    return revoke(number, dry_run);
   }
-  return cluster_.teach(topology);
+  return dry_run ? Result<>() : cluster_.teach(topology);
 }
 
 // The first grant only ends all handoffs to the lost group. When each shard has accepted it, none
 // has given that group a slot, and the second one can mark it as left.
-Result<> Resharder::revoke(uint32_t number) {
+Result<> Resharder::revoke(uint32_t number, bool dry_run) {
   std::vector<ShardAdmin*> others;
   for (auto& [other, shard] : cluster_.shards()) {
     if (other != number) others.push_back(RAFTKV_TRY(cluster_.serving(other)));
@@ -169,6 +187,7 @@ Result<> Resharder::revoke(uint32_t number) {
   for (const bool left : {false, true}) {
     list_with_new_grant(topology, number, {.left = left, .nodes = topology.find(number)->nodes});
     RAFTKV_TRY(verify_grants(topology, {}, others));
+    if (dry_run) break;
     RAFTKV_TRY(commit_grants(topology, {}, others));
   }
   return {};

@@ -26,13 +26,15 @@ class Resharder {
   Result<SlotSet> abort_all();
   // Waits until all shards know of the slots that this one has handed off. Changes nothing.
   Result<> check_last_handoffs(uint32_t number);
-  // After that check, takes a shard without slots out of the cluster, and tells all others.
-  Result<> retire(uint32_t number);
+  // Fails unless shard 1 serves and reaches the other serving shards, whose logins it confirms.
+  Result<> check_logins();
+  // After these checks, takes a shard without slots out of the cluster, and tells all others.
+  Result<> retire(uint32_t number, bool dry_run);
 
  private:
   Result<> check_room(ShardAdmin& target, int64_t bytes) const;
   Result<> check_no_other_mover();
-  Result<> revoke(uint32_t number);
+  Result<> revoke(uint32_t number, bool dry_run);
   Result<> abort_import(ShardAdmin& target);
 
   ClusterAdmin& cluster_;

@@ -37,9 +37,14 @@ Result<ShardAdmin> ShardAdmin::open(std::vector<Address> nodes, std::chrono::mil
   ClusterClient seed(fastest_first(nodes, timeout), options);
   auto report = read_shard_report(seed);
   if (!report) {
-    return std::unexpected(fmt::format("could not query the shard at {}: {}",
-                                       nodes.front().to_string(),
-                                       with_login_advice(report.error())));
+    const bool is_locked_out = report.error().text.starts_with("WRONGPASS ");
+    return std::unexpected(
+        fmt::format("could not query the shard at {}: {}{}", nodes.front().to_string(),
+                    with_login_advice(report.error()),
+                    is_locked_out ? ". A restored or empty shard lacks the cluster's current users "
+                                    "until it has joined; set your password there as the "
+                                    "`operator` user (\"Locked out\" in docs/operating/security.md)"
+                                  : ""));
   }
   ShardAdmin shard;
   shard.timeout_ = timeout;
@@ -91,6 +96,19 @@ Result<std::string> ShardAdmin::setting(const std::string& name) {
   return reply.elements[1].text;
 }
 
+Result<std::string> ShardAdmin::migration_token() {
+  const Reply state = RAFTKV_TRY(call({"RAFT.IMPORT", "STATE"}));
+  if (state.elements.empty()) return "";
+  RAFTKV_TRY(refresh());  // a slot move uses import mode, too
+  return record().importing.empty() ? state.elements[0].text : "";
+}
+
+Result<> check_no_migration(ShardAdmin& shard) {
+  if (RAFTKV_TRY(shard.migration_token()).empty()) return {};
+  return shard.error(
+      "is in import mode; run 'raftkv-cli migrate cutover' or 'raftkv-cli migrate abort' first");
+}
+
 Result<> check_compatible(ShardAdmin& cluster, ShardAdmin& model) {
   if (cluster.report().cluster_version < model.report().cluster_version) {
     return cluster.error(fmt::format(
@@ -124,6 +142,11 @@ Result<ClusterAdmin> ClusterAdmin::open(std::vector<Address> nodes,
   if (!first->is_connected()) {
     // Only its addresses are used: a restored shard may know handoffs that never were committed.
     for (auto& [number, shard] : all.topology_.shards) shard.revision = 0;
+  }
+  if (first->report().phase == ShardPhase::kDetached && !first->record().replaced) {
+    all.given_nodes_ = first->error(
+        "was restored and has not joined a cluster. Point --nodes at a serving shard of the "
+        "cluster that you want to change");
   }
   const uint32_t number = first->number();
   all.shards_.emplace(number, std::move(first));
@@ -222,6 +245,33 @@ Result<ShardAdmin*> ClusterAdmin::serving(uint32_t number) {
   if (!listed && phase == ShardPhase::kServing)
     return shard->error("is not serving: its nodes now belong to a different Raft group");
   return shard->error(fmt::format("is not serving (state: {})", name_of(phase)));
+}
+
+Result<> ClusterAdmin::check_coverage() {
+  for (const Deadline deadline = Clock::now() + timeout_;;) {
+    SlotSet owned;
+    SlotSet unknown;
+    SlotSet twice;
+    for (const auto& [number, shard] : shards_) {
+      if (serving(number)) {
+        twice = twice | (owned & shard->record().owned());
+        owned = owned | shard->record().owned();
+      } else {
+        unknown = unknown | topology_.slots.slots_of(number);
+      }
+    }
+    const SlotSet unowned = SlotSet::all() - owned - unknown;
+    if (twice.empty() && unowned.empty()) return {};
+    if (Clock::now() >= deadline) {
+      return std::unexpected(fmt::format(
+          "slots {} are served by {}. Check that all shards can reach each other's peer ports, and "
+          "run 'raftkv-cli doctor'",
+          slots_text(twice.empty() ? unowned : twice), twice.empty() ? "no shard" : "two shards"));
+    }
+    // Polls, because a shard does not announce changes of its state to a client.
+    std::this_thread::sleep_for(kShardPollInterval);
+    RAFTKV_TRY(refresh());
+  }
 }
 
 Result<> ClusterAdmin::teach(const Topology& topology) {

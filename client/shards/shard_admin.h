@@ -45,6 +45,8 @@ class ShardAdmin {
   Result<Reply> call(std::vector<std::string> args);
   Result<> learn(const Topology& topology);
   Result<std::string> setting(const std::string& name);
+  // The token of the import if the shard is the target of raftkv-cli migrate; else empty.
+  Result<std::string> migration_token();
 
   ClusterClient& client() { return *client_; }
   std::unexpected<Error> error(std::string_view predicate) const {
@@ -62,6 +64,9 @@ class ShardAdmin {
 // Fails unless `cluster` can hold all that `model` can.
 Result<> check_compatible(ShardAdmin& cluster, ShardAdmin& model);
 
+// Fails if the shard is the target of raftkv-cli migrate.
+Result<> check_no_migration(ShardAdmin& shard);
+
 class ClusterAdmin {
  public:
   // Connects to the shard of `nodes`, and then to all shards that any of them lists. Fails only if
@@ -77,6 +82,13 @@ class ClusterAdmin {
   const std::string& outdated_nodes() const { return outdated_nodes_; }
   // Fails unless the shard is listed, and serves.
   Result<ShardAdmin*> serving(uint32_t number);
+
+  // Fails if `nodes` were of a restored shard. Its data lists the addresses of the cluster that was
+  // backed up, which a command for a restore drill must not change.
+  Result<> check_given_nodes() const { return given_nodes_; }
+  // Fails if the shards that answer leave a slot without an owner, or own one twice. Waits for a
+  // handoff that is on its way.
+  Result<> check_coverage();
 
   // Reads the reports of the shards that could be asked again. Returns the first error.
   Result<> refresh();
@@ -94,6 +106,7 @@ class ClusterAdmin {
   Topology topology_;
   std::map<uint32_t, Result<ShardAdmin>> shards_;
   std::string outdated_nodes_;
+  Result<> given_nodes_;
 };
 
 // Hexadecimal digits.

@@ -10,6 +10,7 @@
 
 #include "base/plural.h"
 #include "base/printable_key.h"
+#include "base/shard/fencing.h"
 #include "base/shard/replacement.h"
 #include "client/shards/grants.h"
 #include "client/shards/readiness.h"
@@ -140,10 +141,28 @@ Result<> check_slots_divisible(const ShardAdmin& group) {
                   streams));
 }
 
+// A recovered shard may still be in import mode, which 'migrate abort' cannot end before it joins.
+Result<> check_may_end_migration(ShardAdmin& group, bool force) {
+  if (!is_restored(group)) return check_no_migration(group);
+  if (force || RAFTKV_TRY(group.migration_token()).empty()) return {};
+  return group.error(
+      "is in import mode, and its migration cannot be resumed. Use --force to end import mode on "
+      "this shard, which keeps an incomplete copy of the source's keys");
+}
+
+// The candidates must reach all shards. Shard 1 confirms the logins for the grants of the others.
+Result<> check_joining_links(ShardAdmins candidates, ShardAdmins joined) {
+  RAFTKV_TRY(check_links(candidates, joined));
+  RAFTKV_TRY(check_links(candidates, candidates));
+  return joined.front()->number() == 1 ? check_links(joined.first(1), joined) : Result<>();
+}
+
 // --- joining -------------------------------------------------------------------------------------
 
 Result<> join_as(uint32_t number, ShardAdmin& group, const Topology& topology,
                  uint64_t shared_version) {
+  const std::string token = RAFTKV_TRY(group.migration_token());
+  if (!token.empty() && is_restored(group)) RAFTKV_TRY(group.call({"RAFT.IMPORT", "END", token}));
   const auto joined = group.call({"RAFT.SHARD", "JOIN", std::to_string(number), topology.encode(),
                                   std::to_string(shared_version)});
   return joined ? group.refresh() : without_value(joined);
@@ -214,6 +233,12 @@ std::string moment_text(int64_t unix_ms) {
   return fmt::format("{:%F %T %z}", local);
 }
 
+// The slots whose keys the group deletes when it joins.
+SlotSet dropped_slots(const ShardAdmin& group, const SlotMap& planned) {
+  return group.report().keys == 0 ? SlotSet()
+                                  : group.record().owned() - planned.slots_of(group.number());
+}
+
 // Reports each set of slots that the group gets, and the time to which it goes back.
 void describe_data(const ShardAdmin& group, const SlotMap& planned, JoinReport& report) {
   const ShardRecord& record = group.record();
@@ -229,7 +254,7 @@ void describe_data(const ShardAdmin& group, const SlotMap& planned, JoinReport& 
     report.fates.push_back({group.number(), own, data, unix_ms});
     rest = rest - own;
   };
-  describe(coverage.missing, "none", "no data for these slots; all their keys are lost");
+  describe(coverage.missing, "none", "no data for these slots; they start empty");
   // These keys stay, because they may be the only copy.
   describe(coverage.partial, "partial",
            "captured in the middle of a slot move; keys may be missing or stale, and large values "
@@ -238,11 +263,18 @@ void describe_data(const ShardAdmin& group, const SlotMap& planned, JoinReport& 
     describe(slots, "earlier", "rolled back to " + moment_text(unix_ms), unix_ms);
   if (record.replaced)
     describe(rest, "earlier",
-             "rolled back to the time when these nodes were replaced; all later writes are lost");
+             "rolled back to the time when these nodes last served them; writes to other nodes "
+             "since then are lost");
   describe(rest, "earlier",
            record.data_time_ms != 0 ? "rolled back to " + moment_text(record.data_time_ms)
                                     : "rolled back to the last log entry on the surviving node",
            record.data_time_ms);
+  if (const SlotSet dropped = dropped_slots(group, planned); !dropped.empty()) {
+    report.text +=
+        fmt::format("  {}: owned by another shard; this shard's copy of their keys is deleted\n",
+                    dropped.text());
+    report.deleted[group.number()] = dropped;
+  }
 }
 
 // --- create --------------------------------------------------------------------------------------
@@ -261,8 +293,31 @@ Result<SlotMap> equal_shares(RaftGroups& groups, bool force) {
   return slots;
 }
 
+// Gives each slot without an owner to the shard that was importing it, which may have the only
+// copy; or else to its last known owner; or else to shard 1.
+void assign_missing_slots(const RaftGroups& groups, SlotMap& slots) {
+  const auto assign = [&slots](const SlotSet& wanted, uint32_t number) {
+    slots.assign(wanted & slots.slots_of(0), {.shard = number, .epoch = 1});
+  };
+  SlotMap known;
+  for (const ShardAdmin& group : groups) {
+    assign(group.record().importing, group.number());
+    known.merge(group.record().topology.slots);
+  }
+  for (const ShardAdmin& group : groups) assign(known.slots_of(group.number()), group.number());
+  assign(SlotSet::all(), 1);
+}
+
+// A new ID keeps restored shards apart from their originals, which may still run.
+Result<std::string> new_cluster_id(const ShardAdmin& source, bool supersede) {
+  const std::string id = random_id(kClusterIdDigits);
+  if (!supersede) return id;
+  if (!is_restored(source)) return std::unexpected("--supersede requires restored shards");
+  return superseding_cluster_id(id, source.record().topology.cluster_id);
+}
+
 // A shard has the keys of a slot only if its own map names it, so no other claim counts.
-Result<SlotMap> restored_slots(const RaftGroups& groups) {
+Result<SlotMap> restored_slots(const RaftGroups& groups, bool force) {
   const ShardAdmin& first = *std::ranges::find_if(groups, is_restored);
   SlotMap slots;
   for (const ShardAdmin& group : groups) {
@@ -286,10 +341,12 @@ Result<SlotMap> restored_slots(const RaftGroups& groups) {
     }
     slots.merge(own);
   }
+  if (force) assign_missing_slots(groups, slots);
   if (const SlotSet gap = slots.slots_of(0); !gap.empty()) {
     return std::unexpected(
         fmt::format("none of these shards owns slots {}. Specify all shards, and make sure that "
-                    "they were restored to the same point in time",
+                    "they were restored to the same point in time. To continue without the keys in "
+                    "those slots, use --force",
                     slots_text(gap)));
   }
   return slots;
@@ -312,7 +369,8 @@ Result<JoinReport> make_ordinary(ShardAdmin& group, JoinOptions options) {
                     "or use --force to permanently turn this shard into a single-shard cluster",
                     slots_text(lacking)));
   }
-  Topology topology{.cluster_id = random_id(kClusterIdDigits)};
+  Topology topology;
+  topology.cluster_id = RAFTKV_TRY(new_cluster_id(group, options.supersede));
   topology.shards[1] = group.report().self;
   topology.slots.assign(SlotSet::all(), {.shard = 1, .epoch = 1});
   JoinReport report;
@@ -327,7 +385,6 @@ Result<JoinReport> make_ordinary(ShardAdmin& group, JoinOptions options) {
   return report;
 }
 
-// A new cluster ID keeps restored shards apart from their originals, which may still run.
 Result<JoinReport> found_cluster(RaftGroups& groups, JoinOptions options) {
   if (groups[0].number() != 1) {
     return std::unexpected("shard 1 is missing: one of the shards must have the setting shard = 1");
@@ -337,9 +394,10 @@ Result<JoinReport> found_cluster(RaftGroups& groups, JoinOptions options) {
   ShardAdmin& source = *std::ranges::max_element(groups, {}, [](const ShardAdmin& group) {
     return is_restored(group) ? group.record().shared_version + 1 : 0;
   });
-  const auto slots =
-      RAFTKV_TRY(restores ? restored_slots(groups) : equal_shares(groups, options.force));
-  Topology topology{.cluster_id = random_id(kClusterIdDigits), .slots = slots};
+  const auto slots = RAFTKV_TRY(restores ? restored_slots(groups, options.force)
+                                         : equal_shares(groups, options.force));
+  Topology topology{.slots = slots};
+  topology.cluster_id = RAFTKV_TRY(new_cluster_id(source, options.supersede));
   JoinReport report;
   for (ShardAdmin& group : groups) {
     RAFTKV_TRY(check_compatible(group, source));
@@ -347,6 +405,16 @@ Result<JoinReport> found_cluster(RaftGroups& groups, JoinOptions options) {
     RAFTKV_TRY(check_addresses(group, source));
     list_cluster(topology, group);
     if (restores) describe_data(group, slots, report);
+  }
+  RAFTKV_TRY(check_links(select(groups, false), select(groups, false)));
+  if (restores) {
+    report.text +=
+        options.supersede
+            ? "Any running shard of the old cluster stops serving once it has contact with this "
+              "cluster. Stop its nodes anyway, and check with 'raftkv-cli doctor'.\n"
+            : "Without --supersede, any running shard of the old cluster keeps serving its slots. "
+              "Unless this is a drill, stop all old nodes, including those of shards added after "
+              "the backup.\n";
   }
   report.text += fmt::format("The cluster {} {} shards.", options.dry_run ? "would have" : "has",
                              groups.size());
@@ -376,10 +444,16 @@ Result<JoinReport> complete_cluster(RaftGroups& groups, JoinOptions options) {
         "an empty shard, or 'raftkv-cli shards replace' to replace a lost shard",
         joined.front()->number()));
   }
+  if (options.supersede && !supersedes_any(topology.cluster_id)) {
+    return std::unexpected(
+        "this cluster was created without --supersede, which cannot be added later; stop the nodes "
+        "of the old cluster instead");
+  }
   const size_t count = topology.live_shards().size();
   if (!candidates.empty() && groups.size() != count)
     return std::unexpected(
         fmt::format("the cluster has {} shards; specify one address per shard", count));
+  RAFTKV_TRY(check_joining_links(candidates, joined));
   if (!options.dry_run) RAFTKV_TRY(exchange_addresses(joined));
   for (const ShardAdmin* candidate : candidates) list_cluster(topology, *candidate);
   RAFTKV_TRY(verify_grants(topology, candidates, joined));
@@ -443,6 +517,8 @@ Result<std::string> check_new_shard(ShardAdmin& group, ShardAdmin& first, const 
                                    plural(group.report().keys, "key"),
                                    advice_to_start_empty(group)));
   }
+  RAFTKV_TRY(check_no_migration(first));
+  RAFTKV_TRY(check_no_migration(group));
   RAFTKV_TRY(check_slots_divisible(first));
   RAFTKV_TRY(check_compatible(group, first));
   RAFTKV_TRY(check_same_version(group, first));
@@ -495,15 +571,76 @@ Result<std::vector<ShardAdmin*>> find_survivors(ClusterAdmin& cluster,
       "restore them all and run 'raftkv-cli shards create'");
 }
 
-Result<> check_newest_states(const ShardAdmin& group, const SlotMap& planned) {
+// False for the nodes of the lost shard itself, whose data may be newer than any backup.
+bool is_from_backup(const ShardAdmin& group) {
+  return group.record().data_time_ms != 0;
+}
+
+// Each of these two returns a line of advice, or "" if there is no problem.
+std::string advice_on_missing_slots(const ShardAdmin& group, const SlotMap& planned) {
   const SlotSet unsearched = coverage_of(group.record(), group.number(), planned).unsearched;
-  if (unsearched.empty()) return {};
-  return group.error(fmt::format(
-      "was restored to a point in time before it received slots {}. The keys in those slots may be "
-      "in the previous owner's archive. To recover them, run 'raftkv-cli restore LOCATION --shard "
-      "{} --slots {} --out FILE'. Then stop these nodes, delete their data directories, and start "
-      "them from that file. To continue without those keys, use --force",
-      slots_text(unsearched), group.number(), planned.slots_of(group.number()).text()));
+  if (unsearched.empty()) return "";
+  if (is_from_backup(group)) {
+    return fmt::format(
+        "\nShard {1} was restored to a point in time before it received slots {0}. The keys in "
+        "those slots may be in the previous owner's archive. To recover them, run 'raftkv-cli "
+        "restore LOCATION --shard {1} --slots {2} --out FILE'. Then stop these nodes, run "
+        "'raftkv-server --set_data_aside' for each, and start them from that file. To continue "
+        "without those keys, use --force.",
+        slots_text(unsearched), group.number(), planned.slots_of(group.number()).text());
+  }
+  return fmt::format(
+      "\nShard {1} has no record of receiving slots {0}, so it may lack keys in those slots. Keep "
+      "these nodes, because their data may be newer than any backup. Run 'raftkv-cli restore "
+      "LOCATION --shard {1} --slots {2} --out FILE', rerun this command with --force, and then add "
+      "the missing keys with 'raftkv-cli import FILE'.",
+      slots_text(unsearched), group.number(), unsearched.text());
+}
+
+// Other nodes have stood for this shard, so a move may have taken their keys instead of these.
+std::string advice_on_dropped_slots(const ShardAdmin& group, const SlotMap& planned) {
+  const SlotSet dropped = dropped_slots(group, planned);
+  if (dropped.empty() || !group.record().replaced) return "";
+  return fmt::format(
+      "\nShard {1} would delete its keys in slots {0}, which now belong to another shard. It may "
+      "have the only copy. Save it with 'raftkv-cli export --nodes {2} --node {2} --shard {1} "
+      "--out FILE', then rerun this command with --force.",
+      slots_text(dropped), group.number(), group.nodes().front().to_string());
+}
+
+// Reports all problems at once, because one --force overrides them all.
+Result<> check_nothing_lost(ShardAdmins candidates, const SlotMap& planned) {
+  std::string advice;
+  for (ShardAdmin* candidate : candidates) {
+    advice +=
+        advice_on_missing_slots(*candidate, planned) + advice_on_dropped_slots(*candidate, planned);
+    if (const auto may = check_may_end_migration(*candidate, false); !may)
+      advice += "\n" + may.error().text;
+  }
+  if (advice.empty()) return {};
+  return std::unexpected("keys could be lost, so nothing was changed." + advice);
+}
+
+// Neither a migration nor an upgrade can end while a shard is lost, so these are only warnings.
+Result<std::string> warnings_on_replacements(ShardAdmins candidates, ShardAdmins survivors) {
+  std::string text;
+  int64_t version = 0;
+  for (ShardAdmin* survivor : survivors) {
+    version = std::max(version, survivor->report().cluster_version);
+    if (RAFTKV_TRY(survivor->migration_token()).empty()) continue;
+    text =
+        "Warning: a replacement cannot continue the migration that is in progress. Afterwards, run "
+        "'raftkv-cli migrate cutover --dry_run' for instructions.\n";
+  }
+  for (const ShardAdmin* candidate : candidates) {
+    if (candidate->report().cluster_version <= version) continue;
+    text += fmt::format(
+        "Warning: shard {0} is at cluster version {1}, but the others are at version {2}. It "
+        "cannot be rolled back, and cannot hand off slots until you run 'raftkv-cli upgrade "
+        "finish'. To avoid this, create the replacement with max_cluster_version = {2}.\n",
+        candidate->number(), candidate->report().cluster_version, version);
+  }
+  return text;
 }
 
 Result<> check_replacement(ShardAdmin& group, const Topology& topology, ShardAdmin& survivor) {
@@ -516,9 +653,11 @@ Result<> check_replacement(ShardAdmin& group, const Topology& topology, ShardAdm
   if (!is_restored(group) && group.report().keys != 0) {
     return group.error(
         "contains keys, but was not restored from a shard's backup. If its backup predates "
-        "sharding, stop its nodes so that it does not serve the other shards' slots. Replace the "
-        "lost shard with an empty one, then load the file with 'raftkv-cli import'");
+        "sharding, or if clients have written to it, save its keys with 'raftkv-cli export' and "
+        "stop its nodes. Replace the lost shard with an empty one that has wait_to_join set, then "
+        "load the file with 'raftkv-cli import'");
   }
+  if (!is_restored(group)) RAFTKV_TRY(check_no_migration(group));
   return check_compatible(group, survivor);
 }
 
@@ -526,11 +665,14 @@ Result<> check_replacement(ShardAdmin& group, const Topology& topology, ShardAdm
 
 Result<JoinReport> create_cluster(RaftGroups groups, JoinOptions options) {
   RAFTKV_TRY(sort_by_number(groups));
+  for (ShardAdmin* group : select(groups, false))
+    RAFTKV_TRY(check_may_end_migration(*group, options.force));
   if (std::ranges::any_of(groups, has_joined)) return complete_cluster(groups, options);
   return groups.size() == 1 ? make_ordinary(groups[0], options) : found_cluster(groups, options);
 }
 
 Result<JoinReport> add_shard(ClusterAdmin& cluster, ShardAdmin group, JoinOptions options) {
+  RAFTKV_TRY(cluster.check_given_nodes());
   if (!cluster.shards().contains(1)) {
     return std::unexpected(
         "could not find shard 1. Point --nodes at a node of the existing cluster, not at the new "
@@ -546,6 +688,11 @@ Result<JoinReport> add_shard(ClusterAdmin& cluster, ShardAdmin group, JoinOption
   const bool repeats = has_joined(group) && lists(topology, group);
   const auto warnings =
       RAFTKV_TRY(repeats ? "" : check_new_shard(group, first, topology, options.force));
+  for (auto& [other, shard] : cluster.shards()) {
+    if (other == number) continue;
+    if (!shard) return std::unexpected(shard.error().text + ". All shards must be reachable");
+    RAFTKV_TRY(check_links(std::vector{&group}, std::vector{&*shard}));
+  }
   if (options.dry_run)
     return JoinReport{fmt::format("{}Shard {} {}.", warnings, number,
                                   repeats ? "has already joined" : "would be added")};
@@ -585,20 +732,21 @@ Result<JoinReport> replace_shards(ClusterAdmin& cluster, RaftGroups groups, Join
   }
   RAFTKV_TRY(verify_grants(granted, candidates, survivors));
   ReplacementPlan plan = make_plan(granted, survivors, candidates);
-  for (const ShardAdmin* candidate : candidates) {
-    if (!options.force) RAFTKV_TRY(check_newest_states(*candidate, plan.topology.slots));
-  }
+  RAFTKV_TRY(check_joining_links(candidates, survivors));
+  if (!options.force) RAFTKV_TRY(check_nothing_lost(candidates, plan.topology.slots));
+  JoinReport report;
+  report.text = RAFTKV_TRY(warnings_on_replacements(candidates, survivors));
   if (!options.dry_run) {
     RAFTKV_TRY(commit_grants(granted, candidates, survivors));
     // The survivors ignore the old groups from now on, so only this plan is final.
     plan = make_plan(granted, survivors, candidates);
   }
-  JoinReport report;
   for (const ShardAdmin* candidate : candidates)
     describe_data(*candidate, plan.topology.slots, report);
   if (candidates.empty())
     report.text = "These shards have already joined, so there is nothing to replace.\n";
-  if (options.dry_run) return JoinReport{report.text + "Nothing was changed.", report.fates};
+  if (options.dry_run)
+    return JoinReport{report.text + "Nothing was changed.", report.fates, report.deleted};
   RAFTKV_TRY(join_all(groups, plan.topology, plan.shared_version));
   report.text +=
       "All shards are serving. Do not restart the old nodes: if they cannot reach another shard, "

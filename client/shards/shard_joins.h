@@ -2,6 +2,7 @@
 // change, can be repeated after any failure, and returns when the shards serve.
 #pragma once
 
+#include <map>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -12,8 +13,9 @@
 namespace raftkv::client {
 
 struct JoinOptions {
-  bool force = false;    // overrides the checks that say so
-  bool dry_run = false;  // only checks, and describes what would happen
+  bool force = false;      // overrides the checks that say so
+  bool dry_run = false;    // only checks, and describes what would happen
+  bool supersede = false;  // create: stops the cluster from which the shards were restored
 };
 
 // What some slots of a restored shard or a replacement are left with.
@@ -27,6 +29,8 @@ struct SlotFate {
 struct JoinReport {
   std::string text{};  // for the user; it describes the fates, too
   std::vector<SlotFate> fates{};
+  // By shard: slots that now belong to another shard, so that joining deletes their keys.
+  std::map<uint32_t, SlotSet> deleted{};
 };
 
 // Joins empty groups with equal shares of the slots, or restored shards with their own slots.

@@ -216,6 +216,7 @@ tests:
       - {series: 'raftkv_backups_failing{job="j", instance="b1", shard="2"}', values: "1x30"}
       - {series: 'raftkv_shard_silent_seconds{job="j", instance="a1", shard="1", other="2"}', values: "0+60x30"}
       - {series: 'raftkv_shard_silent_seconds{job="j", instance="a1", shard="1", other="3"}', values: "0.4x30"}
+      - {series: 'raftkv_shard_slot_conflict{job="j", instance="a1", shard="1", other="3"}', values: "1x30"}
       - {series: 'raftkv_shard_backup_missing{job="j", instance="a1", shard="1", other="3"}', values: "1x30"}
       - {series: 'raftkv_shard_shared_version{job="j", instance="a1", shard="1"}', values: "8x30"}
       - {series: 'raftkv_shard_shared_version{job="j", instance="c1", shard="3"}', values: "7x30"}
@@ -231,6 +232,7 @@ tests:
           - {labels: '{shard="2", alertname="RaftkvNoLeader"}', value: 1}
           - {labels: '{shard="2", alertname="RaftkvBackupIsFailing"}', value: 1}
           - {labels: '{shard="2", alertname="RaftkvShardSilent"}', value: 1}
+          - {labels: '{alertname="RaftkvSlotConflict"}', value: 1}
           - {labels: '{shard="3", alertname="RaftkvShardHasNoBackup"}', value: 1}
           - {labels: '{shard="3", alertname="RaftkvShardOutdated"}', value: 1}
           - {labels: '{shard="3", alertname="RaftkvImportStalled"}', value: 1}

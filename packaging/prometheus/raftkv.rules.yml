@@ -195,6 +195,14 @@ groups:
           summary: "shard {{ $labels.shard }} of {{ $labels.job }} is not responding to another shard, so its slots may be unavailable"
           description: "The shard has no leader, was restored from a backup, or is unreachable on its peer ports. Run 'raftkv-cli doctor'."
 
+      - alert: RaftkvSlotConflict
+        expr: max by (job) (raftkv_shard_slot_conflict) > 0
+        for: 20s
+        labels: {severity: critical}
+        annotations:
+          summary: "some slots of {{ $labels.job }} have no owner or two owners"
+          description: "Their keys are unavailable, or clients see different data. Run 'raftkv-cli doctor'."
+
       - alert: RaftkvShardHasNoBackup
         expr: max by (job, shard) (label_replace(raftkv_shard_backup_missing, "shard", "$1", "other", "(.*)")) > 0
         for: 15m

@@ -440,6 +440,8 @@ std::vector<Finding> findings(const ClusterStatus& cluster) {
   } else if (own.serves && all.front().severity == Severity::kWarning) {
     // A warning may stay for months, so the summary ("One node can be stopped safely") is appended
     // to it. An error gets none, because no node should be stopped then.
+    if (all.front().rule == Rule::kShardUnhealthy)
+      all.front().what += fmt::format(" In shard {},", cluster.shard.number);
     all.front().what += " " + summary;
   }
   return all;

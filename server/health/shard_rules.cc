@@ -22,27 +22,26 @@ bool is_catching_up(const ClusterStatus& cluster) {
          (self->behind.value_or(0) != 0 || (self->report && self->report->loading));
 }
 
-// A group can't tell a replacement from a removal, but only a shard without slots can be removed.
+// The log does not say why a group is outdated, so the advice covers all causes.
 const char* detached_advice(const ShardRecord& record) {
   if (!record.replaced) {
-    return "If all shards were restored, run 'raftkv-cli shards create'. If only this shard was "
+    return "If all shards were restored, run 'raftkv-cli shards create --supersede'. If only this "
+           "shard was "
            "lost, run 'raftkv-cli shards replace' (docs/operating/shards.md). If you are testing a "
            "backup, see docs/operating/restore-drill.md.";
   }
-  if (record.owned().empty() && record.importing.empty()) {
-    return "The shard had no slots, so no data was lost. Stop its nodes and delete their data "
-           "directories. To reuse the nodes, start them with empty directories and run 'raftkv-cli "
-           "shards add'.";
-  }
-  return "Stop the shard's nodes. If the replacement was a mistake, keep their data and see "
-         "*Undoing a replacement* in docs/operating/shards.md.";
+  return "Keep the data of these nodes. If other nodes have taken their place, stop them. If they "
+         "were started from old copies of their disks, start them from the current disks. If those "
+         "are lost, stop the nodes, restore the backup or run force-new-cluster on one node, and "
+         "then run 'raftkv-cli shards replace'. To reuse a removed shard, run 'raftkv-cli shards "
+         "add'. See docs/operating/shard-recovery.md.";
 }
 
 std::optional<Finding> diagnose_phase(const ShardStatus& shard) {
   const std::string what = shard_phase_text(shard);
   switch (shard.phase) {
     case ShardPhase::kWaiting:
-      if (shard.number == 1) {
+      if (shard.number == 1 && shard.disputed) {
         return Finding{Severity::kError, Rule::kShardWaiting, 0,
                        "Other shards expect to find shard 1 at this address, but this node belongs "
                        "to a different Raft group. This node is not serving any keys.",
@@ -50,6 +49,13 @@ std::optional<Finding> diagnose_phase(const ShardStatus& shard) {
                        "to this address. Otherwise, check that data_dir is correct and that its "
                        "disk is mounted. As a last resort, if shard 1's data is lost, follow "
                        "*Replacing a lost shard* in docs/operating/shards.md."};
+      }
+      if (shard.number == 1) {
+        return Finding{
+            Severity::kWarning, Rule::kShardWaiting, 0, what,
+            "If this shard had data, check that its disks are mounted. If all shards are new, run "
+            "'raftkv-cli shards create'. If it replaces a lost shard, run 'raftkv-cli shards "
+            "replace'. For an unsharded cluster, remove the setting wait_to_join."};
       }
       return Finding{Severity::kWarning, Rule::kShardWaiting, 0, what,
                      "Run 'raftkv-cli shards add' with this shard's address. If all shards are "
@@ -59,6 +65,12 @@ std::optional<Finding> diagnose_phase(const ShardStatus& shard) {
       return Finding{Severity::kError, Rule::kShardDetached, 0, what,
                      detached_advice(shard.record)};
     case ShardPhase::kJoining:
+      if (shard.disputed) {
+        return Finding{Severity::kError, Rule::kShardJoining, 0, what,
+                       "Stop these nodes, and keep their data. If no other nodes have taken their "
+                       "place, run force-new-cluster on one of them, then 'raftkv-cli shards "
+                       "replace' (docs/operating/shards.md)."};
+      }
       return Finding{
           Severity::kError, Rule::kShardJoining, 0, what,
           "Joining normally takes about a second. If it takes longer, check that the shards can "
@@ -97,6 +109,20 @@ Finding outdated_shard_finding(const ShardLink& link) {
       fmt::format("Check that shard {} can commit writes and runs the same release as the "
                   "other shards. It will then catch up automatically.",
                   link.shard)};
+}
+
+// Only the leader hears the other shards. Followers have its summary.
+void diagnose_slot_conflict(const ClusterStatus& cluster, std::vector<Finding>& all) {
+  std::string what = cluster.shard.slot_conflict;
+  const ShardLink* own = link_to(cluster.shard.number, cluster.shard_links);
+  if (cluster.leader != cluster.self && own != nullptr && own->summary &&
+      own->summary->has_slot_conflict)
+    what = "The leader sees slots that have no owner or two owners.";
+  if (what.empty()) return;
+  all.push_back({Severity::kError, Rule::kSlotConflict, 0, std::move(what),
+                 "If slots are served twice, stop the nodes that clients should not use, and keep "
+                 "their data. If slots are not served, check that all shards can reach each "
+                 "other's peer ports. See docs/operating/shard-recovery.md."});
 }
 
 Finding slot_import_finding(const ShardStatus& shard) {
@@ -212,7 +238,8 @@ ShardSummary measure_shard(const ClusterStatus& cluster) {
   ShardSummary summary{.cluster_version = cluster.versions.cluster,
                        .supported_version = cluster.versions.own,
                        .backup_age_s = cluster.backups.newest(&BackupStatus::age_s),
-                       .backup_window_s = longest != nullptr ? longest->window_s : std::nullopt};
+                       .backup_window_s = longest != nullptr ? longest->window_s : std::nullopt,
+                       .has_slot_conflict = !cluster.shard.slot_conflict.empty()};
   for (const auto& [id, supported] : cluster.versions.supported)
     summary.supported_version = std::min<uint64_t>(summary.supported_version, supported);
   for (const BackupStatus& backup : cluster.backups.all) {
@@ -258,6 +285,7 @@ void diagnose_shards(const ClusterStatus& cluster, std::vector<Finding>& all) {
   // Without a leader this node can't tell whether its state is the latest.
   if (cluster.leader == 0) return;
   diagnose_backup_after_move(cluster, all);
+  diagnose_slot_conflict(cluster, all);
   if (shard.phase == ShardPhase::kSingle) return;
   if (auto phase = diagnose_phase(shard); phase && !is_catching_up(cluster))
     all.push_back(std::move(*phase));
@@ -287,9 +315,13 @@ std::string shard_phase_text(const ShardStatus& shard) {
       return of_shard("has not joined the other shards yet, so it is not serving any keys");
     case ShardPhase::kDetached:
       return of_shard(shard.record.replaced
-                          ? "was replaced or removed, and is not serving any keys"
+                          ? "was replaced, removed, superseded or reverted to old data, and is not "
+                            "serving any keys"
                           : "was restored from a backup, and is not serving any keys");
     case ShardPhase::kJoining:
+      if (shard.disputed)
+        return of_shard(
+            "is outdated according to a shard that it does not know, and is not serving any keys");
       return of_shard(
           "is waiting to receive users, functions and settings from the other shards, and is not "
           "serving any keys yet");

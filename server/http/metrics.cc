@@ -177,6 +177,9 @@ void write_shard_health(const ShardStatus& shard, std::span<const ShardLink> lin
         [](const ShardLink& link) { return is_healthy(link) ? 1. : 0.; });
   gauge("shard_spare_nodes", "Number of nodes in the shard that can be stopped safely.",
         [](const ShardLink& link) { return static_cast<double>(link.summary->spare_nodes); });
+  gauge("shard_slot_conflict",
+        "1 if the shard's leader sees slots that have no owner or two owners.",
+        [](const ShardLink& link) { return link.summary->has_slot_conflict ? 1. : 0.; });
   gauge("shard_backup_missing",
         "1 if the shard owns slots but is missing from a backup that covers other shards.",
         [&](const ShardLink& link) {

@@ -37,6 +37,7 @@ Replica::Replica(ReplicaOptions options, const raft::RecoveredState& recovered,
   state_.databases().set_count(options_.databases);
   state_.databases().set_cluster_version(options_.cluster_version_max);  // until the log says
   state_.timing().configure(options_.timing);
+  state_.shard().set_waits_to_join(options_.wait_to_join);
   state_.shard().set_identity(options_.shard, options_.snapshots.shard_id);
 }
 
@@ -125,8 +126,9 @@ void Replica::on_shard_message(std::string_view envelope) {
   consensus_.begin_turn();
   const std::optional<ShardPeers::Received> received = shard_peers_.open(envelope);
   if (!received) {
-    if (state_.shard().record().is_alone() && shard_peers_.is_gossip_for_foreign_shard_1(envelope))
-      gossip_.dispute();
+    if (const auto foreign = shard_peers_.open_foreign(envelope)) gossip_.on_foreign(*foreign);
+    if (const auto token = ShardPeers::probe_token(envelope); !token.empty())
+      grants_.on_probe(token);
     return;
   }
   const auto type = static_cast<SideMessageType>(received->message.front());
@@ -139,6 +141,8 @@ void Replica::on_shard_message(std::string_view envelope) {
     case SideMessageType::kBusFragment:
     case SideMessageType::kBusAck:
       return pub_sub_.on_message(received->from, received->message);
+    case SideMessageType::kLogPosition:
+      return gossip_.on_log_position(*received, body);
     case SideMessageType::kSharedStateRequest:
       return gossip_.on_shared_state_request(received->from);
     case SideMessageType::kSharedState:

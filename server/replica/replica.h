@@ -177,8 +177,8 @@ class Replica {
   PoisonRecovery poison_recovery_;
   Applier applier_;
   ReplayLag replay_lag_;
-  Gossip gossip_{consensus_, state_, members_, shard_peers_, executor_};
-  Grants grants_{consensus_, state_, shard_peers_, gossip_};
+  Gossip gossip_{consensus_, state_, members_, shard_peers_, executor_, gates_, read_barrier_};
+  Grants grants_{state_, shard_peers_, gossip_};
   SharedChanges shared_changes_{consensus_, shard_peers_, state_.shard(),
                                 options_.raft.random_seed};
   LoginConfirmation logins_{consensus_, state_, access_, shard_peers_, gates_, read_barrier_};

@@ -22,7 +22,10 @@ ShardStatus ReplicaDatasetView::shard() const {
           .number = state.shard().number(),
           .record = state.shard().record(),
           .import_idle_ms = static_cast<uint64_t>(idle_ms),
-          .contacts = replica_->gossip().contacts()};
+          .contacts = replica_->gossip().contacts(),
+          .slot_conflict = replica_->gossip().slot_conflict(),
+          .suspension = replica_->gossip().suspension(),
+          .disputed = state.shard().is_disputed()};
 }
 
 SessionStats ReplicaDatasetView::sessions() const {

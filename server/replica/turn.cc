@@ -80,6 +80,7 @@ void Replica::begin_leading(raft::Term term) {
   leadership_.begin(term);
   clock_sync_.begin_leading();
   executor_.begin_leading();
+  gossip_.begin_leading();
 }
 
 // Undoes the writes that are not committed, and ends a paused script.

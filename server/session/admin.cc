@@ -462,7 +462,10 @@ BegunAdmin begin_offer(Replica& replica, Args args) {
   if (!replica.executor().is_ready_leader() || !replica.executor().idle())
     return admin_error("TRYAGAIN the leader was just elected or is busy");
   const ShardCall call = parse_offer(args);
-  std::string error = replica.grants().offer(call.shard, call.topology);
+  if (const std::string lack = replica.consensus().ports().why_peers_impossible(); !lack.empty())
+    return admin_error("ERR this node cannot connect to other shards: " + lack);
+  std::string error = call.is_probe ? replica.grants().probe(call.shard, call.topology)
+                                    : replica.grants().offer(call.shard, call.topology);
   return error.empty() ? BegunAdmin(nullptr) : admin_error(std::move(error));
 }
 

@@ -197,7 +197,9 @@ std::optional<Execution> Dispatcher::guard_topology(const CommandSpec& spec, Arg
   if (login_wait_ == nullptr) login_wait_ = std::make_unique<LoginWait>(replica, context_.client);
   if (!login_wait_->over(replica)) return context_.wait.begin(WaitReason::kAdmin, *login_wait_);
   context_.wait.end();
-  const std::string error = std::exchange(login_wait_, nullptr)->outcome();
+  std::string error = std::exchange(login_wait_, nullptr)->outcome();
+  if (error.empty() && spec.operation == StateOperation::kHandOffSlots)
+    error = replica.gossip().handoff_obstacle(parse_shard_call(spec.operation, args).shard);
   return error.empty() ? std::nullopt : std::optional(context_.refuse(error, &spec));
 }
 

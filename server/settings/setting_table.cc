@@ -95,6 +95,13 @@ constexpr SettingSpec kSettingSpecs[] = {
      .field = FIELD(replica.shard),
      .meaning = "This node's shard number. A shard numbered 2 or higher serves no keys until it "
                 "has been added to the cluster with `raftkv-cli shards create` or `shards add`."},
+    {.name = "wait_to_join",
+     .kind = Kind::kSwitch,
+     .default_value = "false",
+     .field = FIELD(replica.wait_to_join),
+     .meaning = "Makes shard 1 serve no keys until it has joined a sharded cluster, like the other "
+                "shards. Set it on shard 1 of every sharded cluster. Otherwise, if its nodes start "
+                "without their data, they act as an unsharded cluster and serve all slots."},
     {.name = "node_name",
      .kind = Kind::kText,
      .default_value = "",

@@ -44,6 +44,7 @@ struct ShardSummary {
   std::optional<uint64_t> backup_window_s{};
   std::vector<std::string> backup_locations{};   // the first ones at which it expects a backup
   std::map<uint64_t, NodeHealth> unavailable{};  // by id: the members that are not online
+  bool has_slot_conflict = false;                // its leader sees slots with no owner or with two
 
   friend bool operator==(const ShardSummary&, const ShardSummary&) = default;
 };

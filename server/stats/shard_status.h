@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <vector>
 
 #include "base/shard/topology.h"
@@ -26,6 +27,9 @@ struct ShardStatus {
   ShardRecord record{};
   uint64_t import_idle_ms = 0;           // since the last batch, while it imports slots
   std::vector<ShardContact> contacts{};  // only a leader has them
+  std::string slot_conflict{};           // Gossip::slot_conflict()
+  std::string suspension{};              // Gossip::suspension()
+  bool disputed = false;                 // Gossip::is_disputed()
 };
 
 inline ShardNode shard_node_of(const Member& member) {

@@ -247,6 +247,9 @@ class Run:
         for node in cluster.nodes:
             if node.sanitizer_report():
                 self.fail("a sanitizer reported", f"{node}; see {node.log_path}")
+            # No fault reverts a whole shard or supersedes the cluster.
+            if "has suspended itself" in node.log_tail(sys.maxsize):
+                self.fail("a healthy shard suspended itself", f"{node}; see {node.log_path}")
 
     # --- the judgement
 

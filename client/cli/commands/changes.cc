@@ -238,6 +238,9 @@ class ChangesListCommand : public CliCommand {
       if (const auto added = add_streams(*cluster, number); !added)
         code = ConsoleReporter(console, common.command).fail(added.error().text, kExitFailed);
     }
+    for (const auto& [what, advice] :
+         find_missing_parts(*cluster).value_or(std::vector<MissingParts>()))
+      ConsoleReporter(console, common.command).warn(with_advice(what, advice));
     console.out(common.json ? dump({{"ok", code == kExitOk}, {"streams", objects_}}, 2)
                             : format_table(rows_));
     return code;

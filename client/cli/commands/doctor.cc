@@ -6,6 +6,7 @@
 
 #include "client/admin/diagnosis.h"
 #include "client/admin/known_error.h"
+#include "client/changes/stream_parts.h"
 #include "client/cli/commands/commands.h"
 
 namespace raftkv::client {
@@ -56,6 +57,26 @@ std::string diagnosis_text(const Diagnosis& diagnosis) {
   return text;
 }
 
+// No node knows the change stream rules of other shards. Reading them needs RAFT.SHARD STATE.
+void add_missing_parts(const std::vector<ProbedShard>& shards, std::chrono::milliseconds timeout,
+                       Diagnosis& diagnosis) {
+  if (shards.size() < 2 || !std::ranges::all_of(shards, &ProbedShard::serves)) return;
+  std::vector<Finding>& all = diagnosis.findings;
+  auto cluster = ClusterAdmin::open(shards.front().nodes, timeout);
+  if (!cluster) {
+    all.push_back({"note", Rule::kChangeStream, 0,
+                   "Change streams were not checked for missing parts: " + cluster.error().text,
+                   ""});
+    return;
+  }
+  for (const auto& [what, advice] :
+       find_missing_parts(*cluster).value_or(std::vector<MissingParts>())) {
+    all.insert(std::ranges::find(all, "note", &Finding::severity),
+               {"warning", Rule::kChangeStream, 0, what, advice});
+    diagnosis.summary.clear();
+  }
+}
+
 class DoctorCommand : public CliCommand {
  public:
   void declare(Flags&) override {}
@@ -72,13 +93,14 @@ class DoctorCommand : public CliCommand {
     });
     const bool names_shards =
         shards.size() > 1 || (shards.front().is_one_of_several && shards.front().has_not_joined());
-    const auto diagnosis =
+    auto diagnosis =
         names_shards && answered ? std::optional(diagnose_shards(shards)) : diagnose(status);
     if (!diagnosis) {
       console.err(fmt::format("raftkv-cli doctor: could not query any node ({}\n",
                               no_answer_reason(status)));
       return kExitNoNodeAnswered;
     }
+    add_missing_parts(shards, timeout, *diagnosis);
     console.out(common.json ? json_of(*diagnosis) : diagnosis_text(*diagnosis));
     return diagnosis->is_healthy() ? kExitOk : kExitFailed;
   }

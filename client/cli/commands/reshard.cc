@@ -81,6 +81,7 @@ class ReshardCommand : public CliCommand {
  private:
   Result<std::string> reshard(ClusterAdmin& cluster, Reporter& reporter, bool json) {
     Resharder resharder(cluster, options_, reporter);
+    RAFTKV_TRY(cluster.check_given_nodes());
     const auto moves = plan(cluster);
     RAFTKV_TRY(moves ? resharder.check(*moves) : without_value(moves));
     size_t slots = 0;
@@ -103,7 +104,9 @@ class ReshardCommand : public CliCommand {
     if (auto settled = dry_run_ ? Result<>() : resharder.settle(); !settled)
       return std::unexpected((slots != 0 ? "the slots have moved, but " : "") +
                              settled.error().text);
-    return finish(resharder, slots);
+    auto last_line = RAFTKV_TRY(finish(resharder, slots));
+    RAFTKV_TRY(cluster.check_coverage());
+    return last_line;
   }
 
   nlohmann::json moves_ = nlohmann::json::array();
@@ -194,8 +197,9 @@ class ShardsRemoveCommand : public ReshardCommand {
 
   Result<std::string> finish(Resharder& resharder, size_t) override {
     RAFTKV_TRY(resharder.check_last_handoffs(number_));
+    RAFTKV_TRY(resharder.check_logins());
+    RAFTKV_TRY(resharder.retire(number_, dry_run_));
     if (dry_run_) return fmt::format("Shard {} would be removed.", number_);
-    RAFTKV_TRY(resharder.retire(number_));
     return fmt::format("Shard {} has been removed. You can now stop its nodes.", number_);
   }
 
@@ -222,6 +226,7 @@ class ShardsAbortCommand : public ReshardCommand {
   }
 
   Result<std::string> finish(Resharder& resharder, size_t) override {
+    if (!importing_.empty()) RAFTKV_TRY(resharder.check_logins());
     const auto slots = dry_run_ ? importing_ : resharder.abort_all();
     Result<> done = without_value(slots);
     if (done && !dry_run_) done = resharder.settle();

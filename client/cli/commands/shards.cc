@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "client/changes/stream_parts.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/output/json_text.h"
 #include "client/cli/output/text_table.h"
@@ -27,10 +28,15 @@ int print_shards_outcome(const Console& console, const CommonFlags& common,
          {"data", fate.data},
          {"time_ms", fate.unix_ms == 0 ? nlohmann::json() : nlohmann::json(fate.unix_ms)}});
   }
-  console.out(
-      common.json
-          ? dump({{"ok", true}, {"result", outcome->text}, {"dry_run", dry_run}, {"slots", fates}})
-          : outcome->text + "\n");
+  nlohmann::json deleted = nlohmann::json::array();
+  for (const auto& [shard, slots] : outcome->deleted)
+    deleted.push_back({{"shard", shard}, {"slots", slots.text()}});
+  console.out(common.json ? dump({{"ok", true},
+                                  {"result", outcome->text},
+                                  {"dry_run", dry_run},
+                                  {"slots", fates},
+                                  {"deleted", deleted}})
+                          : outcome->text + "\n");
   return kExitOk;
 }
 
@@ -42,6 +48,29 @@ std::string shard_activity_text(const ShardReport& report) {
       text += fmt::format(" (no progress for {} s)", report.import_idle_ms / 1000);
   }
   return report.record.cleaning ? text + ", cleaning up" : text;
+}
+
+// All shards must have answered. Only they can see the shards of another cluster.
+Result<> check_served_once(ClusterAdmin& cluster) {
+  for (const auto& [number, shard] : cluster.shards()) {
+    if (shard->report().has_slot_conflict)
+      return shard->error("sees slots that have no owner or two owners; run 'raftkv-cli doctor'");
+  }
+  return cluster.check_coverage();
+}
+
+// Only the lost shard knew its rules, so the parts on other shards are the only trace of them.
+std::string note_on_change_streams(const std::vector<Address>& nodes,
+                                   std::chrono::milliseconds timeout) {
+  std::string text =
+      "\nIf you use change streams, check 'raftkv-cli changes list': a recovered shard has only "
+      "the rules that are in its data.";
+  auto cluster = ClusterAdmin::open(nodes, timeout);
+  if (!cluster) return text;
+  for (const auto& [what, advice] :
+       find_missing_parts(*cluster).value_or(std::vector<MissingParts>()))
+    text += fmt::format("\nWarning: {} {}", what, advice);
+  return text;
 }
 
 class ShardsListCommand : public CliCommand {
@@ -61,6 +90,8 @@ class ShardsListCommand : public CliCommand {
       if (const auto serves = cluster->serving(number); !serves)
         errors += fmt::format("raftkv-cli shards: {}\n", serves.error().text);
     }
+    if (const auto once = errors.empty() ? check_served_once(*cluster) : Result<>(); !once)
+      errors = fmt::format("raftkv-cli shards: {}\n", once.error().text);
     if (common.json) {
       console.out(dump(
           {{"ok", errors.empty()}, {"cluster_id", topology.cluster_id}, {"shards", objects_}}, 2));
@@ -140,6 +171,11 @@ class ShardsJoinCommand : public CliCommand {
           "yes_i_accept_data_loss", &accepts_loss_,
           "confirm that any writes missing from the replacement shards will be permanently lost");
     }
+    if (kind_ == Kind::kCreate) {
+      flags.toggle("supersede", &options_.supersede,
+                   "make any running shards of the cluster that was backed up stop serving. Never "
+                   "use this in a restore drill");
+    }
     flags.toggle("force", &options_.force,
                  kind_ == Kind::kAdd
                      ? "proceed even if sharding would break existing applications, or if the new "
@@ -147,7 +183,8 @@ class ShardsJoinCommand : public CliCommand {
                  : kind_ == Kind::kCreate ? "proceed even if users or function libraries would be "
                                             "overwritten, or if the data for some slots is missing"
                                           : "proceed even if another shard's archive may contain "
-                                            "keys that are missing from the replacement shards");
+                                            "keys that are missing from the replacement shards, or "
+                                            "if these would delete keys or leave import mode");
     flags.toggle("dry_run", &options_.dry_run,
                  "run the checks and show what would be done, without changing anything");
   }
@@ -175,16 +212,22 @@ class ShardsJoinCommand : public CliCommand {
         return finish(std::unexpected(one.error()), kExitUsage);
       groups.push_back(*std::move(group));
     }
-    if (kind_ == Kind::kCreate)
-      return finish(create_cluster(std::move(groups), options_), kExitFailed);
-    auto cluster = ClusterAdmin::open(nodes, timeout);
-    if (!cluster) return finish(std::unexpected(cluster.error()), kExitFailed);
-    return finish(kind_ == Kind::kAdd ? add_shard(*cluster, std::move(groups[0]), options_)
-                                      : replace_shards(*cluster, std::move(groups), options_),
-                  kExitFailed);
+    const std::vector<Address> joining = groups.front().nodes();
+    auto outcome = join(std::move(groups), nodes, timeout);
+    if (outcome && !outcome->fates.empty() && !options_.dry_run)
+      outcome->text += note_on_change_streams(joining, timeout);
+    return finish(outcome, kExitFailed);
   }
 
  private:
+  Result<JoinReport> join(std::vector<ShardAdmin> groups, const std::vector<Address>& nodes,
+                          std::chrono::milliseconds timeout) const {
+    if (kind_ == Kind::kCreate) return create_cluster(std::move(groups), options_);
+    auto cluster = RAFTKV_TRY(ClusterAdmin::open(nodes, timeout));
+    return kind_ == Kind::kAdd ? add_shard(cluster, std::move(groups[0]), options_)
+                               : replace_shards(cluster, std::move(groups), options_);
+  }
+
   const Kind kind_;
   std::vector<std::string> addresses_;
   JoinOptions options_;
@@ -196,7 +239,8 @@ class ShardsJoinCommand : public CliCommand {
 CliCommandSpecs shards_commands() {
   return {
       {"shards", "show the slots, keys and state of each shard",
-       "Exits with code 1 if any shard is not serving requests.", make_command<ShardsListCommand>},
+       "Exits with code 1 if any shard is not serving requests, or if a slot has no owner or two.",
+       make_command<ShardsListCommand>},
       {"shards create", "create a cluster from empty or restored shards",
        "Each shard's number comes from its `shard` setting or from its restored data. If you\n"
        "specify only one restored shard, it becomes an unsharded cluster. It is safe to run the\n"

@@ -37,6 +37,7 @@ Result<ShardReport> parse_shard_report(const Reply& reply, std::chrono::millisec
                      .used_memory = reply.field("used_memory").integer,
                      .maxmemory = reply.field("maxmemory").integer,
                      .refuses_imports = reply.field("refuses_imports").integer != 0,
+                     .has_slot_conflict = reply.field("slot_conflict").integer != 0,
                      .time_ms = reply.field("time_ms").integer,
                      .cluster_version = reply.field("cluster_version").integer,
                      .cross_slot_calls = reply.field("cross_slot_calls").integer,

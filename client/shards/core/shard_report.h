@@ -27,9 +27,10 @@ struct ShardReport {
   int64_t import_idle_ms = 0;
   int64_t keys = 0;  // with hidden ones
   int64_t used_memory = 0;
-  int64_t maxmemory = 0;         // 0: no limit
-  bool refuses_imports = false;  // a member has little disk space
-  int64_t time_ms = 0;           // the shard's Unix time
+  int64_t maxmemory = 0;           // 0: no limit
+  bool refuses_imports = false;    // a member has little disk space
+  bool has_slot_conflict = false;  // its leader sees slots with no owner or with two
+  int64_t time_ms = 0;             // the shard's Unix time
   int64_t cluster_version = 0;
   // Of the node that has answered.
   int64_t cross_slot_calls = 0;

@@ -6,6 +6,7 @@
 #include <expected>
 #include <utility>
 
+#include "base/ascii.h"
 #include "base/parse_number.h"
 #include "server/command/core/doc_args.h"
 #include "server/command/core/host.h"
@@ -108,12 +109,14 @@ ShardCall read_shard_call(StateOperation operation, ShardArgs& in) {
 
 ShardCall read_offer(Args args, ShardArgs& in) {
   ShardCall call;
-  if (args.size() == 4) call.shard = in.shard();
+  call.is_probe = args.size() > 4;
+  if (args.size() >= 4) call.shard = in.shard();
   call.topology = in.topology();
   return call;
 }
 
 std::string validate_offer(Args args) {
+  if (args.size() > 5 || (args.size() == 5 && !same_word(args[4], "probe"))) return kSyntaxError;
   ShardArgs in(args);
   read_offer(args, in);
   return in.error();
@@ -139,6 +142,10 @@ constexpr ArgDoc kSharedVersionArg = {.name = "shared-version", .type = "integer
 constexpr ArgDoc kMovingRulesArg = {.name = "rules", .type = "string", .flags = ArgDoc::kOptional};
 constexpr ArgDoc kShardJoinArguments[] = {
     {.name = "number", .type = "integer"}, kTopologyArg, kSharedVersionArg};
+constexpr ArgDoc kShardOfferArguments[] = {
+    kShardJoinArguments[0],
+    kTopologyArg,
+    {.name = "probe", .type = "pure-token", .token = "PROBE", .flags = ArgDoc::kOptional}};
 constexpr ArgDoc kShardAdoptedArguments[] = {kSharedVersionArg,
                                              {.name = "definitions-version", .type = "integer"},
                                              {.name = "settled", .type = "integer"}};
@@ -194,7 +201,7 @@ std::span<const CommandSpec> shard_subcommands() {
                               "until it has received that version of the shared configuration "
                               "(users, function libraries and settings)."),
       {.name = "offer",
-       .arity = 4,
+       .arity = -4,
        .flags = kShardFlags | kLeaderOnly,
        .keys = {},
        .session = SessionOperation::kOfferShard,
@@ -203,8 +210,10 @@ std::span<const CommandSpec> shard_subcommands() {
                   "specified topology.",
        .since = "7.0.0",
        .complexity = "O(N), where N is the number of nodes",
-       .arguments = std::span(kShardJoinArguments).first(2),
-       .remark = "The request is sent to the peer ports, and delivery is not guaranteed.",
+       .arguments = kShardOfferArguments,
+       .remark = "The request is sent to the peer ports, and delivery is not guaranteed. With "
+                 "`PROBE`, only tests the link between two Raft groups, and returns `NOLINK` until "
+                 "the other group's probe has arrived.",
        .validate = validate_offer},
       {.name = "verify",
        .arity = 3,
@@ -257,7 +266,8 @@ std::span<const CommandSpec> shard_subcommands() {
                                  "Hands off slots to the shard that imported them.",
                                  "Returns `TRYAGAIN` if any writes occurred after `offset`, "
                                  "and `STALEEPOCH` if the slot move was canceled or `rules` are "
-                                 "not the current change stream rules of the slots."),
+                                 "not the current change stream rules of the slots. Returns "
+                                 "`NOLINK` if the two shards have no contact."),
       shard_write<kLeaveCluster>(
           "leave", {}, "Removes this shard from its cluster. The shard must not own any slots.",
           ""),
@@ -271,7 +281,7 @@ std::span<const CommandSpec> shard_subcommands() {
           "(users, function libraries and settings).",
           "Written to the log by the leader. Clients cannot send this command."),
       shard_write<kRecordReplacement>(
-          "replaced", {}, "Records that another Raft group has taken over this shard's number.",
+          "replaced", {}, "Records that this Raft group was replaced, superseded or reverted.",
           "Written to the log by the leader. Clients cannot send this command."),
       help_subcommand("raft", "7.0.0"),
   };

@@ -24,6 +24,7 @@ struct ShardCall {
   uint64_t shared_version = 0;
   uint64_t definitions_version = 0;
   bool definitions_settled = false;
+  bool is_probe = false;     // OFFER: only tests the link
   uint64_t grant_token = 0;  // HANDOFF: of the target
   SlotSet slots{};
   uint64_t epoch = 0;

@@ -72,6 +72,7 @@ struct ReplicaOptions {
   SnapshotManagerOptions snapshots;
   // The setting `shard`. From 2 on, the shard serves no keys until it has joined a cluster.
   uint32_t shard = 1;
+  bool wait_to_join = false;  // shard 1 waits, too
   // An import of slots is ended if it gets no batch for this long.
   uint64_t abandoned_import_us = 300'000'000;
   // Time between two checks that the replicas have equal data. The leader's value counts. 0: no

@@ -31,7 +31,10 @@ enum class SideMessageType : uint8_t {
   kSharedState = 42,
   kSharedVersionRequest = 45,  // these two: shard/login_confirmation.h
   kSharedVersion = 46,
-  kOffer = 47,  // shard/grants.h
+  kOffer = 47,  // these two: shard/grants.h
+  kProbe = 48,
+  kLogPosition = 49,  // shard/revert_check.h
+  kRivalNotice = 50,  // shard/rival_clusters.h
 };
 
 }  // namespace raftkv::server

@@ -33,6 +33,7 @@ std::string encode_summary(const std::optional<ShardSummary>& summary) {
     put_varint(out, id);
     put_byte(out, std::to_underlying(health));
   }
+  if (summary->has_slot_conflict) put_byte(out, 1);  // releases before 1.2 ignore it
   return out;
 }
 
@@ -52,6 +53,7 @@ std::optional<ShardSummary> decode_summary(std::string_view bytes) {
     NodeHealth& health = summary.unavailable[in.varint("id")];
     health = std::min(static_cast<NodeHealth>(in.byte("health")), NodeHealth::kUnknown);
   }
+  summary.has_slot_conflict = !in.rest().empty() && in.byte("conflict flag") != 0;
   if (in.failed()) return std::nullopt;
   return summary;
 }

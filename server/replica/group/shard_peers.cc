@@ -20,6 +20,7 @@ struct Envelope {
     shard_id = in.text("shard ID");
     message = in.rest();
   }
+  bool has(SideMessageType type) const { return message.starts_with(static_cast<char>(type)); }
   // False if the envelope is damaged.
   bool is_for(ShardPeer node) const {
     return !message.empty() && to == node.id() && from.shard != node.shard && from.shard != 0 &&
@@ -94,16 +95,22 @@ std::optional<ShardPeers::Received> ShardPeers::open(std::string_view bytes) con
   return Received{envelope.from, envelope.grant, listed, envelope.message};
 }
 
-bool ShardPeers::is_gossip_for_foreign_shard_1(std::string_view bytes) const {
+std::optional<ShardPeers::Foreign> ShardPeers::open_foreign(std::string_view bytes) const {
   const Envelope envelope(bytes);
-  if (!envelope.is_for({1, ShardPeer::of(envelope.to).node}) ||
-      envelope.cluster_id == shard_.topology().cluster_id ||
-      !envelope.message.starts_with(static_cast<char>(SideMessageType::kTopology))) {
-    return false;
-  }
-  const auto topology = Topology::decode(WireReader(envelope.message.substr(1)).text("topology"));
-  // A shard that was removed by force does not know that, but it has no slots.
-  return topology && !topology->slots.slots_of(envelope.from.shard).empty();
+  const bool is_gossip = envelope.has(SideMessageType::kTopology);
+  if (!is_gossip && !envelope.has(SideMessageType::kRivalNotice)) return std::nullopt;
+  WireReader in(envelope.message.substr(1));
+  auto topology = Topology::decode(in.text("topology"));
+  if (!topology || topology->cluster_id == shard_.topology().cluster_id) return std::nullopt;
+  const ShardInfo* sender = topology->find(envelope.from.shard);
+  if (sender == nullptr || sender->find(envelope.from.node) == nullptr) return std::nullopt;
+  return Foreign{envelope.from, ShardPeer::of(envelope.to).shard, is_gossip, *std::move(topology),
+                 in.rest()};
+}
+
+std::string_view ShardPeers::probe_token(std::string_view bytes) {
+  const Envelope envelope(bytes);
+  return envelope.has(SideMessageType::kProbe) ? envelope.cluster_id : std::string_view();
 }
 
 }  // namespace raftkv::server

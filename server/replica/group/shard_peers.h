@@ -52,8 +52,18 @@ class ShardPeers {
   };
   // Nothing if the envelope is damaged, or not for this node of this cluster.
   std::optional<Received> open(std::string_view bytes) const;
-  // True if a shard of another cluster, which owns slots, expects its shard 1 at this address.
-  bool is_gossip_for_foreign_shard_1(std::string_view bytes) const;
+
+  // Gossip or a kRivalNotice from another cluster that has the same secret.
+  struct Foreign {
+    ShardPeer from;
+    uint32_t to_shard = 0;  // that the sender expects at this address
+    bool is_gossip = false;
+    Topology topology;      // lists `from`
+    std::string_view rest;  // of the message; points into the envelope
+  };
+  std::optional<Foreign> open_foreign(std::string_view bytes) const;
+  // The token of a kProbe, which takes the place of the cluster ID. Empty for other messages.
+  static std::string_view probe_token(std::string_view bytes);
 
  private:
   void send(uint32_t number, const Topology& topology, uint32_t shard, const ShardNode& node,

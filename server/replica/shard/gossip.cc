@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/plural.h"
 #include "base/wire.h"
 #include "server/replica/format/side_message.h"
 #include "server/replica/format/summary_codec.h"
@@ -46,6 +47,8 @@ void Gossip::forget_outdated() {
     contacts_ = {};
     highest_grant_ = {};
     abandoned_.reset();
+    superseded_by_.clear();
+    unowned_ = owned_twice_ = {};
     send_us_ = report_us_ = request_us_ = 0;
   }
   for (const auto& [number, shard] : shard_.topology().shards) {
@@ -101,6 +104,9 @@ void Gossip::on_topology(const ShardPeers::Received& received, std::string_view 
   disputed_until_us_ = 0;
   contact.shared_version = shared_version;
   contact.heard_shards = heard_shards;
+  if ((heard_shards >> shard_.number() & 1) != 0) contact.hears_us = contact.heard_us;
+  contact.owned = theirs->slots.slots_of(number);
+  revert_check_.on_topology(received, *theirs);
   contact.summary = decode_summary(summary);
   if (shared_version > own_version && !sender->left && consensus_.monotonic_us() >= request_us_) {
     request_us_ = consensus_.monotonic_us() + kGossipIntervalUs;
@@ -121,6 +127,10 @@ void Gossip::on_unlisted_topology(const ShardPeers::Received& received, const Sh
   const uint32_t number = received.from.shard;
   const ShardInfo* known = shard_.topology().find(number);
   const ShardInfo* self = theirs.find(shard_.number());
+  // This group may have been reverted to a time before the sender joined.
+  const bool is_newer = known == nullptr || (received.grant > known->grant &&
+                                             (!known->left || shard_.record().is_alone()));
+  if (is_newer && hears_no_shard()) revert_check_.on_topology(received, theirs);
   if (known == nullptr || self == nullptr) return;
   if (received.grant < known->grant) {
     // The sender was replaced, and stops serving when it learns that.
@@ -129,6 +139,22 @@ void Gossip::on_unlisted_topology(const ShardPeers::Received& received, const Sh
     // All shards that this group knows may have been replaced, too.
     dispute();
   }
+}
+
+void Gossip::on_log_position(const ShardPeers::Received& received, std::string_view bytes) {
+  if (is_active()) revert_check_.on_position(received, bytes);
+}
+
+void Gossip::on_foreign(const ShardPeers::Foreign& foreign) {
+  const Topology& theirs = foreign.topology;
+  // A shard that was removed by force does not know that, but it has no slots.
+  if (foreign.is_gossip && foreign.to_shard == 1 && shard_.record().is_alone() &&
+      !theirs.slots.slots_of(foreign.from.shard).empty()) {
+    dispute();
+  }
+  if (!is_active() || !is_committed()) return;
+  forget_outdated();
+  if (rivals_.on_message(foreign)) superseded_by_ = theirs.cluster_id;
 }
 
 bool Gossip::hears_no_shard() const {
@@ -166,6 +192,21 @@ void Gossip::on_shared_state(ShardPeer from, std::string_view bytes) {
 
 // --- into the log --------------------------------------------------------------------------------
 
+// Consumes the evidence that this group was replaced, superseded or reverted.
+bool Gossip::is_outdated() {
+  const auto evidence = revert_check_.take_confirmed_evidence();
+  const std::string successor = std::exchange(superseded_by_, "");
+  if (std::exchange(highest_grant_, {}) > shard_.record().self().grant) return true;
+  if (!successor.empty()) {
+    suspension_ = fmt::format("the restored cluster {} has superseded its cluster", successor);
+    return true;
+  }
+  if (!evidence) return false;
+  suspension_ = evidence->text;
+  if (!evidence->from_listed_shard) dispute();
+  return evidence->from_listed_shard;
+}
+
 // A full disk has a reserve for these small entries: without them slots might stay unserved, a
 // replaced group would go on serving, and a revoked password would stay valid.
 void Gossip::write() {
@@ -173,8 +214,13 @@ void Gossip::write() {
   const bool disk_full = consensus_.ports().disk_full();
   if (disk_full && !consensus_.ports().has_room_for_users()) return;
   forget_outdated();
-  if (std::exchange(highest_grant_, {}) > shard_.record().self().grant)
+  if (is_outdated()) {
+    revert_check_.forget_evidence();
+    contacts_ = {};
     return write_commands({{"RAFT.SHARD", "REPLACED"}});
+  }
+  // The topology of a reverted shard must continue to describe its data.
+  if (revert_check_.has_evidence()) return;
   if (std::exchange(has_news_, false)) {
     for (const uint32_t sender : shard_.topology().live_shards()) write_news(sender, disk_full);
   }
@@ -282,12 +328,17 @@ std::string Gossip::topology_message() const {
 }
 
 void Gossip::send() {
+  rivals_.remember_predecessor();
   if (!is_active() || !is_committed()) return;
   forget_outdated();
   const raft::MonotonicUs now_us = consensus_.monotonic_us();
   const bool to_all =
       std::exchange(sent_revision_, shard_.revision()) != shard_.revision() || now_us >= send_us_;
-  if (to_all) send_us_ = now_us + kGossipIntervalUs;
+  if (to_all) {
+    send_us_ = now_us + kGossipIntervalUs;
+    check_coverage();
+    rivals_.notify_predecessor();
+  }
   std::string message;
   for (const auto& [number, shard] : shard_.topology().shards) {
     Contact& contact = contacts_.at(number);
@@ -300,14 +351,17 @@ void Gossip::send() {
     if (!due || number == shard_.number() || (shard.left && is_silent(number))) continue;
     if (message.empty()) message = topology_message();
     for (const ShardNode& node : shard.nodes) {
-      if (is_silent(number) || &node == &shard.leader_node()) peers_.send(number, node, message);
+      if (!is_silent(number) && &node != &shard.leader_node()) continue;
+      peers_.send(number, node, revert_check_.position_message(number));
+      peers_.send(number, node, message);
     }
   }
 }
 
 raft::MonotonicUs Gossip::next_deadline() const {
   if (!shard_.shares_state() || !is_active() || !is_committed()) return UINT64_MAX;
-  const bool polls = has_news_ && executor_.may_write() && !consensus_.ports().disk_full();
+  const bool polls = (has_news_ || revert_check_.has_evidence()) && executor_.may_write() &&
+                     !consensus_.ports().disk_full();
   return polls ? consensus_.monotonic_us() + kTakeoverPollUs : send_us_;
 }
 
@@ -342,6 +396,49 @@ bool Gossip::may_be_running(uint32_t shard) const {
   return std::ranges::any_of(shard_.topology().live_shards(), [&](uint32_t other) {
     return !is_silent(other) && (contacts_.at(other).heard_shards >> shard & 1) != 0;
   });
+}
+
+std::string Gossip::handoff_obstacle(uint32_t target) const {
+  // The handoff itself reports these mistakes.
+  if (!shard_.is_connected() || target == shard_.number() || !shard_.topology().is_live(target))
+    return "";
+  const raft::MonotonicUs hears_us = contacts_.at(target).hears_us;
+  if (hears_us != 0 && consensus_.monotonic_us() - hears_us < kSilentShardUs) return "";
+  return fmt::format(
+      "NOLINK shard {} has no contact with shard {}; check that they can reach each other's peer "
+      "ports",
+      shard_.number(), target);
+}
+
+// Compares what each shard says that it owns. A silent shard is a finding of its own.
+void Gossip::check_coverage() {
+  SlotSet owned = shard_.record().owned();
+  SlotSet unknown;
+  SlotSet twice;
+  for (const uint32_t number : shard_.topology().live_shards()) {
+    if (number == shard_.number()) continue;
+    if (is_silent(number)) {
+      unknown = unknown | shard_.topology().slots.slots_of(number);
+    } else {
+      twice = twice | (owned & contacts_.at(number).owned);
+      owned = owned | contacts_.at(number).owned;
+    }
+  }
+  const SlotSet unowned = SlotSet::all() - owned - unknown;
+  if (unowned != unowned_ || twice != owned_twice_) coverage_us_ = consensus_.monotonic_us();
+  unowned_ = unowned;
+  owned_twice_ = twice;
+}
+
+std::string Gossip::slot_conflict() const {
+  if (!is_active() || term_ != consensus_.leading_term()) return "";
+  const SlotSet& slots = owned_twice_.empty() ? unowned_ : owned_twice_;
+  // During every handoff, the reports of the two shards disagree for a moment.
+  if (slots.empty() || consensus_.monotonic_us() - coverage_us_ < kSilentShardUs)
+    return rivals_.conflict();
+  return fmt::format("{} serving {}, starting with slot {}.",
+                     owned_twice_.empty() ? "No shard is" : "Two shards are both",
+                     plural(slots.size(), "slot"), slots.ranges().front().first);
 }
 
 // Shard 1 finishes last: it orders the changes of the shared state, which all must understand.

@@ -14,6 +14,8 @@
 
 #include "server/replica/execute/executor.h"
 #include "server/replica/group/shard_peers.h"
+#include "server/replica/shard/revert_check.h"
+#include "server/replica/shard/rival_clusters.h"
 #include "server/replica/shard/shared_state.h"
 #include "server/stats/shard_status.h"
 
@@ -22,16 +24,22 @@ namespace raftkv::server {
 class Gossip {
  public:
   Gossip(Consensus& consensus, const StateMachine& state, const Members& members, ShardPeers& peers,
-         Executor& executor)
+         Executor& executor, const Gates& gates, ReadBarrier& barrier)
       : consensus_(consensus),
         state_(state),
         shard_(state.shard()),
         members_(members),
         peers_(peers),
-        executor_(executor) {}
+        executor_(executor),
+        revert_check_(consensus, shard_, gates, barrier),
+        rivals_(consensus, shard_, peers) {}
+
+  void begin_leading() { revert_check_.begin_leading(); }
+  void on_foreign(const ShardPeers::Foreign& foreign);
 
   // Each takes the message after its type.
   void on_topology(const ShardPeers::Received& received, std::string_view bytes);
+  void on_log_position(const ShardPeers::Received& received, std::string_view bytes);
   void on_shared_state_request(ShardPeer from);
   void on_shared_state(ShardPeer from, std::string_view bytes);
 
@@ -49,6 +57,13 @@ class Gossip {
   // True unless this leader has watched the shard for kSilentShardUs, and neither it nor a shard
   // that it hears has heard from that shard in this time.
   bool may_be_running(uint32_t shard) const;
+  // The error for a HANDOFF to a shard that has not reported hearing this one within
+  // kSilentShardUs, and so might never learn of it. Otherwise empty.
+  std::string handoff_obstacle(uint32_t target) const;
+  // Describes slots that have no owner or two. Empty if there are none, or this node does not lead.
+  std::string slot_conflict() const;
+  // Why this node has last stopped its shard as reverted or superseded. Empty if it has not.
+  const std::string& suspension() const { return suspension_; }
   // Empty if the other shards let this one raise its cluster version to `version`, which all its
   // members support; else the error for RAFT.UPGRADE FINISH.
   std::string upgrade_obstacle(uint32_t version) const;
@@ -56,7 +71,6 @@ class Gossip {
   // True for some seconds after a group that this one does not list has said that another group
   // stands for this shard. Such a claim can't be verified, so it does not enter the log.
   bool is_disputed() { return disputed_until_us_ != 0 && !dispute_has_ended(); }
-  void dispute();
 
   // The host's view of the health of all shards. A leader gossips the summary of its own.
   void set_links(std::vector<ShardLink> links) { links_ = std::move(links); }
@@ -73,7 +87,9 @@ class Gossip {
     ShardGrant grant{};
     ShardGrant own_grant{};  // that it lists for this shard
     uint64_t shared_version = 0;
-    uint64_t heard_shards = 0;  // see Gossip::heard_shards()
+    uint64_t heard_shards = 0;       // see Gossip::heard_shards()
+    raft::MonotonicUs hears_us = 0;  // when it last reported hearing this shard; 0: never
+    SlotSet owned{};
     std::optional<ShardSummary> summary{};
     // These two wait for the log.
     std::optional<Topology> topology{};
@@ -91,7 +107,10 @@ class Gossip {
   uint64_t silent_us(uint32_t shard) const;
   uint64_t heard_shards() const;
   bool hears_no_shard() const;
+  void dispute();
   bool dispute_has_ended();
+  bool is_outdated();
+  void check_coverage();
   void forget_outdated();
   void on_unlisted_topology(const ShardPeers::Received& received, const ShardNode& node,
                             const Topology& theirs);
@@ -108,8 +127,11 @@ class Gossip {
   const Members& members_;
   ShardPeers& peers_;
   Executor& executor_;
+  RevertCheck revert_check_;
+  RivalClusters rivals_;
 
   std::vector<ShardLink> links_;
+  std::string suspension_;
   raft::MonotonicUs disputed_until_us_ = 0;  // 0: there is no dispute
   ShardGrant disputed_grant_{};              // that this group had at the time
 
@@ -120,7 +142,11 @@ class Gossip {
   ShardGrant highest_grant_{};  // for this shard's number, that another shard has told of
   bool has_news_ = false;       // a contact may have something for the log
   std::optional<AbandonedImport> abandoned_;
-  uint64_t sent_revision_ = 0;  // ShardState::revision()
+  std::string superseded_by_;  // a cluster ID; waits for the log
+  SlotSet unowned_;
+  SlotSet owned_twice_;
+  raft::MonotonicUs coverage_us_ = 0;  // when one of these two sets last changed
+  uint64_t sent_revision_ = 0;         // ShardState::revision()
   raft::MonotonicUs send_us_ = 0;
   raft::MonotonicUs report_us_ = 0;
   raft::MonotonicUs request_us_ = 0;  // the shared state is not requested again before this

@@ -2,14 +2,14 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "base/wire.h"
 #include "server/replica/format/side_message.h"
 
 namespace raftkv::server {
 
 std::string Grants::offer(uint32_t number, const Topology& topology) {
-  if (const std::string lack = consensus_.ports().why_peers_impossible(); !lack.empty())
-    return "ERR this node cannot connect to other shards: " + lack;
   std::string error =
       shard_.validate_join({.shard = number, .topology = topology}, state_.databases().size());
   if (!error.empty()) return error;
@@ -28,6 +28,21 @@ void Grants::on_offer(const ShardPeers::Received& received, std::string_view byt
   if (group == nullptr) return;
   const Offer offer{*group, in.varint("cluster version"), in.varint("databases")};
   if (!in.failed()) offers_.insert_or_assign(received.from.shard, offer);
+}
+
+std::string Grants::probe(uint32_t number, const Topology& topology) {
+  if (!topology.is_live(number)) return fmt::format("ERR the topology lacks shard {}", number);
+  peers_.send_as(number, topology, std::string(1, static_cast<char>(SideMessageType::kProbe)));
+  return std::ranges::count(probes_, topology.cluster_id) != 0
+             ? ""
+             : "NOLINK the probe of the other Raft group has not arrived";
+}
+
+void Grants::on_probe(std::string_view token) {
+  constexpr size_t kProbesMax = 16;
+  constexpr size_t kTokenBytesMax = 64;
+  if (probes_.size() == kProbesMax) probes_.pop_front();
+  probes_.emplace_back(token.substr(0, kTokenBytesMax));
 }
 
 std::string Grants::obstacle(const Topology& proposed) const {

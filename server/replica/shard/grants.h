@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <map>
 #include <string>
 #include <string_view>
@@ -13,19 +14,20 @@ namespace raftkv::server {
 
 class Grants {
  public:
-  Grants(const Consensus& consensus, const StateMachine& state, ShardPeers& peers,
-         const Gossip& gossip)
-      : consensus_(consensus),
-        state_(state),
-        shard_(state.shard()),
-        peers_(peers),
-        gossip_(gossip) {}
+  Grants(const StateMachine& state, ShardPeers& peers, const Gossip& gossip)
+      : state_(state), shard_(state.shard()), peers_(peers), gossip_(gossip) {}
 
   // At the Raft group that wants the number: sends its entry in `topology` to the other shards,
   // which proves that it knows their secret and reaches them. Returns the client's error, or "".
   std::string offer(uint32_t number, const Topology& topology);
   // Takes the message after its type.
   void on_offer(const ShardPeers::Received& received, std::string_view bytes);
+
+  // Tests the link to another Raft group, whether or not either has joined. `topology` lists both,
+  // and its cluster ID is a random token. Sends the token, and returns "" if it has also arrived
+  // from the other group; else the client's error.
+  std::string probe(uint32_t number, const Topology& topology);
+  void on_probe(std::string_view token);
 
   // Empty if the leader may execute RAFT.SHARD GRANT with `proposed`; else the error.
   std::string obstacle(const Topology& proposed) const;
@@ -43,12 +45,12 @@ class Grants {
   std::string obstacle(uint32_t number, const ShardInfo& group) const;
   std::string incompatibility(uint32_t number, const Offer& offer) const;
 
-  const Consensus& consensus_;
   const StateMachine& state_;
   const ShardState& shard_;
   ShardPeers& peers_;
   const Gossip& gossip_;
   std::map<uint32_t, Offer> offers_;  // the last one for each number
+  std::deque<std::string> probes_;    // the last tokens that have arrived
 };
 
 }  // namespace raftkv::server

@@ -36,6 +36,7 @@ void ShardState::set_identity(uint32_t number, std::string shard_id) {
 }
 
 ShardPhase ShardState::find_phase() const {
+  if (waits_to_join_ && record_.number == 0) return ShardPhase::kWaiting;
   if (record_.is_alone() && record_.shared_version >= record_.required_version &&
       !record_.replaced) {
     return configured_number_ == 1 && !disputed_ ? ShardPhase::kSingle : ShardPhase::kWaiting;
@@ -76,8 +77,8 @@ std::string ShardState::down_error() const {
     case ShardPhase::kDetached:
       if (record_.replaced) {
         return fmt::format(
-            "CLUSTERDOWN shard {} was replaced or removed, so this node is no longer part of the "
-            "cluster; connect to another shard",
+            "CLUSTERDOWN shard {} was replaced, removed or reverted to old data, so this node is "
+            "no longer part of the cluster; connect to another shard, or run 'raftkv-cli doctor'",
             number());
       }
       return fmt::format(
@@ -88,7 +89,7 @@ std::string ShardState::down_error() const {
       if (disputed_) {
         return fmt::format(
             "CLUSTERDOWN shard {} has no contact with the other shards, and an unknown Raft group "
-            "reports that this shard was replaced",
+            "reports that this shard was replaced or reverted",
             number());
       }
       return fmt::format(

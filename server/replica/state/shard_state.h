@@ -46,10 +46,13 @@ class ShardState final : public storage::SnapshotPart {
 
   // `number`: the setting `shard`. `shard_id`: empty while it is not known.
   void set_identity(uint32_t number, std::string shard_id);
+  // The setting `wait_to_join`. Call this before set_identity().
+  void set_waits_to_join(bool waits) { waits_to_join_ = waits; }
   // See Gossip::is_disputed(). The node serves no keys meanwhile.
   void set_disputed(bool disputed) {
     if (std::exchange(disputed_, disputed) != disputed) refresh();
   }
+  bool is_disputed() const { return disputed_; }
   uint32_t number() const { return record_.number != 0 ? record_.number : configured_number_; }
   ShardPhase phase() const { return phase_; }
   bool checks_slots() const { return phase_ != ShardPhase::kSingle; }
@@ -110,6 +113,7 @@ class ShardState final : public storage::SnapshotPart {
   ShardRecord record_;
   uint32_t configured_number_ = 1;
   std::string shard_id_;
+  bool waits_to_join_ = false;
   bool disputed_ = false;
   data::UndoLog::Position changed_at_ = 0;
   uint64_t committed_shared_version_ = 0;

@@ -11,6 +11,7 @@ from pathlib import Path
 from unittest import mock
 
 from tests.harness.cluster import BUILD_DIR, ROOT, Cluster, main, until
+from tests.harness.firewall import Firewall
 from tests.harness.shards import ShardedCluster, grant_token, shard_state
 from tests.integration.shards.files_test import LIBRARY, FilesTestCase, contents, offline
 from tests.integration.shards.monitoring_test import fetch, status
@@ -94,7 +95,7 @@ class Replacements(FilesTestCase):
         self.sharded.change("remove", 2, "--force")
         removed.start()
         until(lambda: shard_state(removed)["phase"] == "detached", 10, "it hears that it was removed")
-        until(lambda: re.search("no slots, so no data was lost.*shards add", str(status(node)["findings"])), 10, "fitting advice")
+        until(lambda: re.search("To reuse a removed shard.*shards add", str(status(node)["findings"])), 10, "fitting advice")
         self.assertIn("that shard was removed", removed.run_cli("shards").stderr)
 
     def test_shards_add_says_what_to_do_with_a_restored_shard(self):
@@ -193,7 +194,8 @@ class Losses(FilesTestCase):
         self.assertGreater(self.cli(*keep)["removed_files"], 0)
 
     def test_a_shard_and_its_backup_stay_until_its_last_handoff_has_arrived(self):
-        self.start(3)
+        firewall = Firewall(self)
+        self.start(3, prepare=firewall.protect)
         source, target = self.shards[3], self.shards[2]
         key = self.sharded.key_of(3, "moved")
         self.age_a_backup()
@@ -202,16 +204,10 @@ class Losses(FilesTestCase):
         self.assertEqual(target.call("RAFT.SHARD", "LEARN", shard_state(source)["record"].split("\n", 1)[1]), "OK")
         self.assertEqual(target.call("RAFT.SHARD", "IMPORT", "token", slots, epoch), "OK")
 
-        def restart_target(secret):
-            target.nodes[0].kill()
-            Path(target.secret_file).write_text(secret)
-            target.start()
-
-        secret = Path(target.secret_file).read_text()
-        restart_target(secret.strip()[::-1])  # it serves its clients, and hears no other shard
         link = self.enterContext(source.nodes[0].connect())
         link.send("PSYNC", "?", -1, "SLOTS", slots)
         replication_id = next(value for kind, value in iter(link.read, None) if kind == "BEGIN")
+        firewall.block((3, 2))
         offset = source.call("RAFT.SHARD", "PAUSE", 1000)
         self.assertEqual(source.call("RAFT.SHARD", "HANDOFF", slots, epoch, 2, grant_token(target), replication_id, offset), "OK")
 
@@ -219,7 +215,9 @@ class Losses(FilesTestCase):
         self.assertIn("has not been notified of the last handoff from shard 3", refused.stderr)
         kept = self.sharded.run_cli("backup", "--to", self.archive, "--keep=1s", "--shard=3")
         self.assertIn("while slots are moving between shards", kept.stderr)
-        restart_target(secret)
+        for command in (["shards"], ["shards", "rebalance"]):
+            self.assertRegex(self.sharded.run_cli(*command, "--timeout_ms=2000").stderr, "served by no shard|have no owner")
+        firewall.block()
         self.sharded.change("remove", 3)
         source.nodes[0].kill()
         self.assertEqual(target.call("SET", key, "served"), "OK")
@@ -295,7 +293,7 @@ class OneView(FilesTestCase):
 
         others = [node for node in sharded.nodes if node is not dead]
         until(lambda: all(map(is_marked, others)), 10, "all agree", pause=0.1)
-        self.assertRegex(status(others[0])["findings"][0]["what"], "^Shard 2 reports: .* Do not stop any node")
+        self.assertRegex(status(others[0])["findings"][0]["what"], "^Shard 2 reports: .* In shard 1, .* Do not stop any node")
         dead.start()
         until(lambda: all(dead.port in [entry[1] for entry in node.call("CLUSTER", "SLOTS")[1][2:]] for node in others), 20, "it is back")
 

@@ -9,7 +9,7 @@ from tests.chaos.migration import TAGS, Migrate, Source, Writer, anything, cli, 
 from tests.chaos.migration_resharded import run_campaign
 from tests.harness.cluster import ONE_LEADER, main
 from tests.harness.external_replica import value_of
-from tests.harness.shards import ShardedCluster
+from tests.harness.shards import ShardedCluster, grant_token
 from tests.integration.shards.joining_test import LIBRARY
 
 
@@ -73,6 +73,10 @@ class IntoTwoShards(unittest.TestCase):
         self.migrate(source)
         self.assertEqual(self.first.call("RAFT.IMPORT", "END", self.first.call("RAFT.IMPORT", "STATE")[0]), 1)
         # So it also looks after the first shard was replaced by an empty one.
+        self.assertIn("no record of a cutover", self.first.run_cli("migrate", "cutover", "--writers_stopped").stderr)
+        previous, name = self.second.call("RAFT.IMPORT", "STATE")[:2]
+        token = f"cutover-{int(grant_token(self.first)) ^ int(grant_token(self.second)):016x}"
+        self.assertEqual(self.second.call("RAFT.IMPORT", "BEGIN", token, name, previous), "OK")
         refused = self.first.run_cli("migrate", "cutover")
         self.assertEqual(refused.returncode, 1)
         self.assertIn("is not fenced", refused.stderr)

@@ -136,18 +136,15 @@ class Add(JoiningTestCase):
         self.start(1)
         stranger = self.enterContext(ShardedCluster(0, nodes=1))
         stranger.start_shard(2)
-        done = self.sharded.run_cli("shards", "add", stranger.address_of(2), SHORT_TIMEOUT)
-        self.assertIn("the same cluster secret", done.stderr)
+        for flags in (["--dry_run"], []):
+            self.assert_refused("the same cluster secret", "add", stranger.address_of(2), SHORT_TIMEOUT, *flags)
         self.assertEqual([shard_state(one)["phase"] for one in (self.shards[1], stranger.shards[2])], ["single", "waiting"])
 
-    def test_a_founder_with_another_secret_does_not_serve(self):
+    def test_a_founder_with_another_secret_is_refused(self):
         (first,) = self.start(1)
         stranger = self.enterContext(ShardedCluster(0, nodes=1))
         stranger.start_shard(2)
-        done = self.sharded.run_cli("shards", "create", first, stranger.address_of(2), SHORT_TIMEOUT)
-        self.assertIn("the same cluster secret", done.stderr)
-        self.assertEqual(self.sharded.listing()[2]["state"], "joining")
-        self.assert_refused("is not serving", "rebalance")
+        self.assert_refused("the same cluster secret", "create", first, stranger.address_of(2), SHORT_TIMEOUT)
 
     def test_the_warning_covers_scripts_transactions_and_commands_that_see_one_shard(self):
         _, new = self.start(1, 2)
@@ -257,7 +254,7 @@ class AfterALoss(JoiningTestCase):
         self.sharded.change("abort")
         self.sharded.change("move", "0-199", "--to", 2)
         self.lose(2)
-        self.assert_refused("--shard 2 --slots 0-199,5461-10921", "replace", self.addresses[1], "--yes_i_accept_data_loss")
+        self.assert_refused("--shard 2 --slots 0-199 ", "replace", self.addresses[1], "--yes_i_accept_data_loss")
         before = self.states()
         for flag in ("--dry_run", "--yes_i_accept_data_loss"):
             self.assertEqual(self.states(), before)

@@ -16,7 +16,11 @@ class Recover(FilesTestCase):
         for name, script in (("systemctl", 'echo "systemctl $*."'), ("runuser", 'shift 3; exec "$@"')):
             Path(self.folder, name).write_text(f"#!/bin/sh\n{script}\n")
             Path(self.folder, name).chmod(0o755)
-        for number, name in ((1, "raftkv.conf"), (2, "shard-2.conf")):
+        self.write_settings()
+
+    def write_settings(self):
+        for number in self.shards:
+            name = "raftkv.conf" if number == 1 else f"shard-{number}.conf"
             settings = dict(flag[2:].split("=", 1) for flag in self.shards[number].nodes[0].arguments()[1:])
             Path(self.folder, name).write_text("".join(f"{key} = {value}\n" for key, value in settings.items()))
 
@@ -56,6 +60,17 @@ class Recover(FilesTestCase):
             shard.start()
         self.sharded.create()
         self.assertEqual(contents(self.sharded), self.data)
+
+    def test_a_shard_that_is_newer_than_the_backup_is_disabled_and_keeps_its_data(self):
+        self.cli("backup", "--to", self.archive)
+        newer = self.sharded.add(3).nodes[0]
+        self.write_settings()
+        for node in self.sharded.nodes:
+            node.kill()
+        restore = ("restore", "--from", self.archive, "--shard=all")
+        self.assertNotIn("systemctl", self.recover(1, *restore, "--until=2001-01-01T00:00:00Z"))
+        self.assertRegex(self.recover(0, *restore), "^systemctl disable --now raftkv@3")
+        self.assertTrue(Path(newer.data_dir, "IDENTITY").exists())
 
     def test_a_shard_that_has_lost_its_quorum_is_forced_only_after_the_dry_run(self):
         node = self.shards[2].nodes[0]

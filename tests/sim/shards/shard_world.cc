@@ -157,6 +157,10 @@ void ShardWorld::check_owners(SimNode& node) {
   const server::StateMachine& state = node.replica().state();
   const server::ShardState& shard = state.shard();
   if (shard.record().number == 0 || node.loading()) return;
+  if (shard.record().replaced || shard.is_disputed()) {
+    return fail(fmt::format("node {} has suspended the healthy shard {}: {}", node.id(),
+                            node.shard(), node.replica().gossip().suspension()));
+  }
   const bool committed = state.databases().undo().is_committed(shard.changed_at());
   // A follower may be in the middle of its last entry.
   const bool current = &node == sharded_.current_leader(node.shard());

@@ -14,7 +14,7 @@ survey() {
     address="$pod.$PODS_DOMAIN:7001"
     all="$all $address"
     case "$shard $(echo "$info" | sed -n 's/^raft_shard_phase://p')" in
-      "1 ") echo "$info" | grep -q ^db || founds=yes ;;
+      "1 " | "1 waiting") echo "$info" | grep -q ^db || founds=yes ;;
       *" serving") export RAFTKV_NODES="$address" ;;
       *" detached") if has_survivor; then recovered="$recovered $address"; else founds=yes; fi ;;
       *) new="$new $address" ;;

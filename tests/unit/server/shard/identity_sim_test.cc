@@ -223,6 +223,9 @@ class IdentityWorld final : public Clusters {
 
   void check_owners() {
     const Topology known = listing();
+    for (Shard* group : groups)
+      ASSERT_EQ(group->node.replica().gossip().suspension(), "") << "no group is reverted\n"
+                                                                 << states();
     for (uint16_t slot = 0; slot < kSlotCount; slot += kBlock)
       ASSERT_LE(servers_of(slot, known).size(), 1U) << "slot " << slot << "\n" << states();
   }
@@ -243,6 +246,7 @@ class IdentityWorld final : public Clusters {
       if (!operation_) begin_operation(*open, false);
     }
     pass_ms(7000);
+    check_owners();
     check_settled();
   }
 

@@ -389,6 +389,10 @@ TEST_F(Cleanup, SlotsThatReturnWithoutAnImportWaitForIt) {
   ask(s, "SET {b}k 1");
   s.node.replica().pause().hold_writes(UINT64_MAX);
   move(s, t);
+  // Only a replacement can return slots in this way.
+  ShardRecord granted = s.record();
+  ++granted.topology.shards.at(2).grant.generation;
+  s.state().shard().restore(granted);
   Topology returned = s.record().topology;
   returned.slots.assign(*SlotSet::parse(kMoving), {.shard = 1, .epoch = 9});
   ShardRecord record = t.record();

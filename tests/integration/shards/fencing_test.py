@@ -1,0 +1,135 @@
+"""Conflicts between shards are reported, dry runs predict failures, and the printed advice keeps the only copy of a key."""
+
+from tests.harness.background_cli import BackgroundCli
+from tests.harness.cluster import main
+from tests.harness.firewall import Firewall
+from tests.harness.runbook import RunbookTestCase, keys_in
+from tests.harness.shards import shard_state
+from tests.integration.shards.monitoring_test import fetch, status
+
+
+class Conflicts(RunbookTestCase):
+    def test_a_drill_with_the_secret_of_production_is_reported_by_both_and_stops_nothing(self):
+        self.start(2, nodes=2)
+        self.write(b"first")
+        self.back_up()
+        production = dict(self.shards)
+        for number in production:
+            self.sharded.start_shard(number, [self.restore(number)], nodes=1)
+        self.refused("shards move 0-99 --to 2", "was restored and has not joined")
+        self.change("create", 1, 2)
+        for node in (node for group in self.groups for node in group.nodes):
+            self.eventually(lambda node=node: status(node)["findings"][0]["rule"] == "slot-conflict", f"{node} reports it")
+            self.eventually(lambda node=node: any(line.startswith("raftkv_shard_slot_conflict") and line.endswith(" 1")
+                                                  for line in fetch(node, "/metrics")[1].splitlines()), "the metric")
+        self.refused(f"shards create --supersede {self.sharded.address_of(1)}", "created without --supersede")
+        self.refused(f"shards --nodes {production[1].node_list}", "two owners")
+        self.refused("doctor", "Another cluster is serving the same slots")
+        for number in production:
+            self.stop(number)
+        self.shards.update(production)
+        self.assert_recovered()
+
+    def test_a_shard_that_lost_only_writes_stops_and_serves_again_with_its_current_disks(self):
+        self.start(2)
+        self.copy_disks(2)
+        self.write(b"first")
+        self.assertEqual(self.shards[1].call("ACL", "SETUSER", "later"), "OK")  # so shard 1 has heard shard 2 since
+        self.swap_disks(2)
+        self.await_detached(self.shards[2])
+        self.eventually(lambda: "has suspended itself" in self.shards[2].nodes[0].log_tail(), "the log has the reason")
+        for command in ("doctor", "shards", "backup --to archive"):
+            self.refused(command, "shard 2")
+        self.swap_disks(2)
+        self.assert_recovered()
+
+    def test_an_empty_shard_1_that_waits_to_join_takes_no_write(self):
+        self.start(2, flags=["--wait_to_join"])
+        self.write(b"first")
+        self.stop(1)
+        self.assertEqual(self.sharded.start_shard(1).nodes[0].call("SET", "k", 1).code, "CLUSTERDOWN")
+        self.seed = 2
+        self.replace(1)
+        self.assert_recovered()
+
+
+class DryRuns(RunbookTestCase):
+    def test_a_move_needs_its_link_and_shard_1(self):
+        self.firewall = Firewall(self)
+        self.start(3)
+        move = "shards move 6000 --to 3 --dry_run"
+        self.must(move)
+        for link in ((2, 3), (3, 1)):
+            self.firewall.block(link)
+            self.refused(move, f"receives no messages from shard {link[0]}")
+        self.stop(1)
+        self.seed = 2
+        self.refused(move, "shard 1")
+
+    def test_a_backup_is_not_taken_for_a_client_that_uses_dbsize(self):
+        self.start(1)
+        self.must("backup --to archive")
+        add = f"shards add {self.sharded.start_shard(2).node_list} --dry_run"
+        self.assertNotIn("DBSIZE", self.must(add))
+        self.shards[1].call("DBSIZE")
+        self.assertIn("DBSIZE", self.must(add))
+
+
+class Advice(RunbookTestCase):
+    def test_a_survivor_that_missed_a_move_keeps_its_newer_keys(self):
+        self.start(2, nodes=3)
+        self.write(b"first")
+        self.back_up()
+        self.write(b"second")
+        survivor = self.shards[2].followers()[0]
+        self.shards[2].wait_caught_up(survivor)
+        survivor.kill()
+        self.must("shards move 0-2999 --to 2")
+        self.force(2, survivor)
+        self.replace(2)
+        self.expected.update(dict.fromkeys(keys_in("0-2999"), b"first"))
+        self.assert_recovered()
+
+    def test_an_undone_replacement_first_saves_the_keys_of_moved_slots(self):
+        self.start(2)
+        self.write(b"first")
+        old, everything = self.shards[2], dict(self.expected)
+        self.stop(2)
+        self.sharded.start_shard(2)
+        self.replace(2)
+        self.must("shards move 12288-16383 --to 1")
+        self.stop(2)
+        self.shards[2] = old.start()
+        self.await_detached(old)
+        self.replace(2)
+        self.assertIn("12288-16383: owned by another shard", self.transcript)
+        self.must("import saved.rdb --replace")
+        self.assertEqual(self.read(), everything)
+
+    def test_one_shard_without_any_copy_does_not_block_the_others(self):
+        self.start(3)
+        self.write(b"first")
+        for number in (1, 2):
+            self.force(number)
+        self.start_afresh(3)
+        self.change("create", 1, 2, 3)
+        self.assertEqual([key for key, value in self.expected.items() if value is None], keys_in("10922-16383"))
+        self.assertIn("slots 10922 16383 3", shard_state(self.shards[1])["record"])
+        self.assert_recovered()
+
+    def test_a_reader_notices_that_its_stream_was_lost(self):
+        self.start(2)
+        part = self.must("changes create changes --parts=2").split()[1]
+        self.write(b"first")
+        reader = BackgroundCli(self, self.shards[1], "changes", "follow", part, "--after=0")
+        self.eventually(reader.output, "the first event")
+        self.start_afresh(2)
+        self.replace(2)
+        for output in (self.transcript, self.must("changes list")):
+            self.assertIn("has no part for slots 8192-16383", output)
+        self.assertEqual(reader.exit_code(), 1)
+        self.assertIn("no longer exists", reader.output())
+
+
+if __name__ == "__main__":
+    main()
