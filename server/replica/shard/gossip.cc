@@ -98,6 +98,7 @@ void Gossip::on_topology(const ShardPeers::Received& received, std::string_view 
   Contact& contact = contacts_.at(number);
   contact.due |= is_silent(number) || shared_version < own_version;
   contact.heard_us = consensus_.monotonic_us();
+  contact.node = id;
   // A shard that has left is only kept informed. It may have users that were lost when shard 1 was
   // replaced.
   if (!shard_.topology().is_live(number)) return;
@@ -351,7 +352,7 @@ void Gossip::send() {
     if (!due || number == shard_.number() || (shard.left && is_silent(number))) continue;
     if (message.empty()) message = topology_message();
     for (const ShardNode& node : shard.nodes) {
-      if (!is_silent(number) && &node != &shard.leader_node()) continue;
+      if (!is_silent(number) && &node != &shard.leader_node() && node.id != contact.node) continue;
       peers_.send(number, node, revert_check_.position_message(number));
       peers_.send(number, node, message);
     }

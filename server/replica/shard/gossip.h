@@ -90,6 +90,8 @@ class Gossip {
     uint64_t heard_shards = 0;       // see Gossip::heard_shards()
     raft::MonotonicUs hears_us = 0;  // when it last reported hearing this shard; 0: never
     SlotSet owned{};
+    // Its last sender. The topology names another leader if the shard was reverted.
+    uint64_t node = 0;
     std::optional<ShardSummary> summary{};
     // These two wait for the log.
     std::optional<Topology> topology{};

@@ -51,6 +51,17 @@ TEST_F(Fencing, AShardThatForgotItsImportStopsWithoutTakingTheSlots) {
   EXPECT_EQ(t.record().owned(), before.owned());
 }
 
+TEST_F(Fencing, TheEvidenceReachesALeaderThatTheOthersDoNotList) {
+  const ShardRecord before = s.record();
+  move(s, t);
+  ShardRecord later = t.record();
+  later.topology.shards.at(1).leader = 2;
+  t.state().shard().restore(later);
+  s.state().shard().restore(before);
+  run_ms(1200);
+  EXPECT_EQ(s.phase(), ShardPhase::kDetached);
+}
+
 TEST_F(Fencing, AShardThatLostOnlyWritesStops) {
   for (int i = 0; i < 10; ++i) ask(t, "INCR {a}n");
   run_ms(600);
