@@ -35,7 +35,10 @@ std::optional<Resource> bottleneck(const MemberStatus& member, const MemberStatu
   // The CPU comes first, because waiting for it also inflates the other measurements.
   if (!own.cpu_is_busy && much_worse(&NodeSpeed::cpu_wait_percent, kStarvedPercent))
     return Resource::kCpu;
-  if (much_worse(&NodeSpeed::sync_us, kSevereLatencyUs)) return Resource::kDisk;
+  // A sync in progress shows a slow disk several seconds before the median does.
+  if (much_worse(&NodeSpeed::sync_us, kSevereLatencyUs) &&
+      own.sync_us >= kMuchSlowerFactor * other.report->disk_wait_us)
+    return Resource::kDisk;
   // An operator may prefer a distant node because the clients are close to it.
   const bool preferred = member.report->leader_priority > other.report->leader_priority;
   if (!own.cpu_is_busy && !own.network_is_busy &&
@@ -49,6 +52,13 @@ std::optional<Resource> bottleneck(const MemberStatus& member, const ClusterStat
     if (const auto resource = bottleneck(member, other)) return resource;
   }
   return std::nullopt;
+}
+
+bool own_disk_seems_faster_than_leaders(const ClusterStatus& cluster) {
+  const auto self = std::ranges::find(cluster.members, cluster.self, &MemberStatus::id);
+  const auto leader = std::ranges::find(cluster.members, cluster.leader, &MemberStatus::id);
+  return self != cluster.members.end() && leader != cluster.members.end() &&
+         bottleneck(*leader, *self) == Resource::kDisk && !self->report->disk_full;
 }
 
 raft::Fitness rate_fitness(const MemberStatus& member, const ClusterStatus& cluster) {

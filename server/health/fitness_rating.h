@@ -30,4 +30,7 @@ raft::Fitness rate_fitness(const MemberStatus& member, const ClusterStatus& clus
 // The ratings of all members, by node ID.
 std::map<uint64_t, raft::Fitness> rate_fitness(const ClusterStatus& cluster);
 
+// True if the leader may hand over to this node because of their disks.
+bool own_disk_seems_faster_than_leaders(const ClusterStatus& cluster);
+
 }  // namespace raftkv::server

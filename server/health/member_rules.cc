@@ -82,7 +82,9 @@ void diagnose_disk(bool leads, const std::string& who, const NodeReport& report,
 void diagnose_speed(const ClusterStatus& cluster, const MemberStatus& member,
                     std::vector<Finding>& all) {
   const NodeReport& report = *member.report;
-  const NodeSpeed speed = report.speed.value_or(NodeSpeed());
+  // Releases before 1.2 report only their latest syncs, and their slow disks prevent elections.
+  const NodeSpeed speed = report.speed.value_or(
+      NodeSpeed{.sync_us = report.sync_p99_us >= kSevereLatencyUs ? report.sync_p99_us : 0});
   const std::string who = node_name(member.id);
   const std::optional<Resource> slowest = bottleneck(member, cluster);
   const auto add = [&](Resource resource, Rule rule, bool severe, std::string what,

@@ -239,7 +239,9 @@ void Server::tick() {
 
 // Tells the Raft core which nodes are fit to lead, and hands over if another node should lead.
 void Server::review_leadership(const ClusterStatus& cluster, uint64_t now_us) {
-  const bool probes_disk = status_.monitor().needs_disk_probe();
+  // The measurements of an idle or restarted node are too old to justify a transfer.
+  const bool probes_disk =
+      status_.monitor().needs_disk_probe() || own_disk_seems_faster_than_leaders(cluster);
   replica_->consensus().with_core([&](SharedCore& core) {
     core.node().set_ratings(rate_fitness(cluster));
     if (probes_disk) core.node().probe_disk();

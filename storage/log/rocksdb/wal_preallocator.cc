@@ -283,8 +283,10 @@ IOStatus WalPreallocator::prepare(const std::string& file, Pace pace) {
     const auto begun = Clock::now();
     const size_t step = std::min<uint64_t>(zeros.size(), bytes - at);
     status = opened->Write(at, rocksdb::Slice(zeros.data(), step), IOOptions(), nullptr);
+    // At startup, a sync for each step would take minutes on a slow disk.
+    if (pace == Pace::kAtOnce) continue;
     if (status.ok()) status = opened->Sync(IOOptions(), nullptr);
-    if (!status.ok() || pace == Pace::kAtOnce) continue;
+    if (!status.ok()) break;
     if (!pause(kPausePerStep * (Clock::now() - begun))) status = IOStatus::Aborted("ending");
   }
   if (status.ok()) status = opened->Fsync(IOOptions(), nullptr);

@@ -141,6 +141,28 @@ class PersistentFaults(unittest.TestCase):
                 self.assertEqual(leader.call("EVAL", "for i = 1, 3e7 do end return redis.call('SET', 'k', 1)", 0), "OK")
             self.assertEqual(leader.raft()["raft_term"], term)
 
+    def test_a_restarted_node_does_not_pass_for_faster(self):
+        with faulty_cluster() as cluster:
+            leader, (restarted, _) = cluster.wait_leader(), cluster.followers()
+            for node in cluster.nodes:
+                node.delay_syncs(0.25)
+            for value in range(20):
+                self.assertEqual(leader.call("SET", "k", value), "OK")
+            term = leader.raft()["raft_term"]
+            restarted.kill()
+            restarted.start()
+            restarted.delay_syncs(0.25)
+            until(restarted.answers, 60, "the node has started")
+            time.sleep(15)  # longer than a slow leader waits before it hands over
+            self.assertEqual(leader.raft()["raft_term"], term)
+
+    def test_a_new_node_starts_on_a_slow_disk(self):
+        with faulty_cluster(1, ["--shard_id=" + "c" * 40]) as cluster:
+            node = cluster.spare()
+            node.start()
+            node.delay_syncs(0.1 * TIME_FACTOR)
+            until(node.answers, 10, "the node has started within 100 syncs")
+
 
 if __name__ == "__main__":
     main()

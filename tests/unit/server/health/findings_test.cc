@@ -88,6 +88,13 @@ TEST(Findings, AVerySlowVoterIsNamedAndDoesNotCountAsASpare) {
   }
 }
 
+TEST(Findings, ASlowDiskOfAnOlderReleaseDoesNotCountAsASpare) {
+  ClusterStatus cluster = cluster_of(3);
+  cluster.members[1].report->sync_p99_us = 900'000;
+  EXPECT_EQ(first(cluster).rule, Rule::kDiskSlow);
+  EXPECT_THAT(first(cluster).what, HasSubstr("Do not stop any node"));
+}
+
 TEST(Findings, AQuietClusterIsReportedInOneSentence) {
   EXPECT_THAT(findings(cluster_of(3)), SizeIs(1));
   EXPECT_EQ(first(cluster_of(3)).severity, Severity::kGood);
