@@ -1,7 +1,9 @@
-// A compaction overtakes writes that wait for disk space.
+// Compactions and probes do not wait for disk space like other writes.
 #include <gtest/gtest.h>
+#include <rocksdb/env.h>
 
 #include <memory>
+#include <string>
 #include <vector>
 
 #include "storage/log/rocksdb/rocks_log_store.h"
@@ -81,6 +83,30 @@ TEST(CompactAhead, OnlyTheEntriesThatTheCompactionDropsAreFreed) {
   EXPECT_EQ(store->stats().first_index, 4);
   write(*store, Write().append(6, 1));
   EXPECT_EQ(read(*store, 4, 6).size(), 3);
+}
+
+TEST(DiskProbe, IsSkippedOnAFullDisk) {
+  class FullDisk : public rocksdb::EnvWrapper {
+   public:
+    FullDisk() : EnvWrapper(Default()) {}
+    rocksdb::Status GetFreeSpace(const std::string& /*path*/, uint64_t* free) override {
+      *free = 0;
+      return rocksdb::Status::OK();
+    }
+  } disk;
+  const TempDir dir;
+  const auto store = RocksLogStore::open(dir / "log", {.spare_wal_files = 0, .env = &disk}).value();
+  ASSERT_TRUE(store->recover());
+  const auto write_with_probe = [&](const Write& change) {
+    raft::DiskWrite persist = change.get();
+    persist.is_probe = true;
+    const raft::DiskWrite* const batch[] = {&persist};
+    return store->write(batch);
+  };
+  EXPECT_TRUE(write_with_probe(Write()));
+  EXPECT_FALSE(write_with_probe(Write().hard_state(1, 1)));
+  EXPECT_FALSE(write_with_probe(Write().append(1, 1)));
+  EXPECT_FALSE(write_with_probe(Write().install(5, 1)));
 }
 
 }  // namespace

@@ -521,7 +521,14 @@ Result<> RocksLogStore::Impl::write(std::span<const raft::DiskWrite* const> batc
   // So far only entries are staged. Any other write that needs a sync is a vote or a compaction.
   draft.only_compacts = draft.updates.Count() == 0 && draft.hard_state.term == hard_state_.term &&
                         draft.hard_state.vote == hard_state_.vote;
-  if (draft.needs_sync) return commit(draft);
+  if (draft.needs_sync) {
+    Result<> committed = commit(draft);
+    // A probe must not wait for space: the disk would count as stalled, which also stops reads.
+    const auto compacts = [](const raft::DiskWrite* one) { return one->compaction.has_value(); };
+    const bool only_probes = draft.only_compacts && std::ranges::none_of(batch, compacts);
+    if (committed || !only_probes || committed.error().code != ErrorCode::kDiskFull)
+      return committed;
+  }
   commit_hint_dirty_ = commit_hint_dirty_ || draft.hard_state != hard_state_;
   hard_state_ = draft.hard_state;
   return {};
