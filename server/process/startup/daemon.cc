@@ -9,11 +9,11 @@
 #include <unistd.h>
 
 #include <array>
-#include <condition_variable>
+#include <chrono>
 #include <cstring>
 #include <filesystem>
 #include <fstream>
-#include <mutex>
+#include <thread>
 
 // Null in a build without jemalloc.
 #pragma weak mallctl
@@ -30,6 +30,23 @@ bool append_stderr_to(const std::string& path) {
   return redirect_stream(STDERR_FILENO, path, O_WRONLY | O_APPEND | O_CREAT);
 }
 
+// Redis opens its log for each line, so its logrotate rules rename the file and send no signal.
+// This has its own thread, which is never joined, because the log's file system may hang.
+[[noreturn]] void follow_log_rotation(const std::string& logfile) {
+  while (true) {
+    std::this_thread::sleep_for(std::chrono::seconds(1));
+    append_stderr_to(logfile);
+  }
+}
+
+// Otherwise a socket or a data file would get the number of a closed stream, and then receive log
+// lines, or be replaced when that stream is redirected.
+void open_closed_standard_streams() {
+  for (const int stream : {STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO}) {
+    if (::fcntl(stream, F_GETFD) < 0) ::open("/dev/null", O_RDWR);  // takes the lowest free number
+  }
+}
+
 }  // namespace
 
 Daemon::Daemon(const RedisOptions& redis)
@@ -43,6 +60,7 @@ Daemon::~Daemon() {
 }
 
 Result<> Daemon::start(bool restarted) {
+  open_closed_standard_streams();
   if (detaches_ && !restarted) RAFTKV_TRY(detach());
   if (logs_to_stdout_) ::dup2(STDOUT_FILENO, STDERR_FILENO);
   if (logfile_.empty()) return {};
@@ -51,8 +69,7 @@ Result<> Daemon::start(bool restarted) {
         fmt::format("could not open the logfile {}: {}", logfile_, std::strerror(errno)));
   }
   if (std::error_code unused; std::filesystem::is_regular_file(logfile_, unused)) {
-    log_rotation_ =
-        std::jthread([this](const std::stop_token& stop) { follow_log_rotation(stop); });
+    std::thread(follow_log_rotation, logfile_).detach();
   }
   return {};
 }
@@ -78,18 +95,6 @@ Result<> Daemon::detach() {
   const bool exited = ::waitpid(child, &status, 0) == child && WIFEXITED(status);
   if (!logfile_.empty()) fmt::print(stderr, "raftkv-server: could not start; see {}\n", logfile_);
   ::_exit(exited ? WEXITSTATUS(status) : 1);
-}
-
-// Redis opens its log for each line, so its logrotate rules rename the file and send no signal.
-// This has its own thread, because the log's file system may hang.
-void Daemon::follow_log_rotation(const std::stop_token& stop) const {
-  std::mutex mutex;
-  std::unique_lock lock(mutex);
-  std::condition_variable_any timer;
-  while (
-      !timer.wait_for(lock, stop, std::chrono::seconds(1), [&] { return stop.stop_requested(); })) {
-    append_stderr_to(logfile_);
-  }
 }
 
 void Daemon::started() {

@@ -2,7 +2,6 @@
 #pragma once
 
 #include <string>
-#include <thread>
 
 #include "base/descriptor.h"
 #include "base/error.h"
@@ -25,7 +24,6 @@ class Daemon {
 
  private:
   Result<> detach();
-  void follow_log_rotation(const std::stop_token& stop) const;
 
   const bool detaches_;
   const bool logs_to_stdout_;
@@ -33,7 +31,6 @@ class Daemon {
   const std::string pidfile_;
   Descriptor parent_;  // a pipe to the parent that waits for started()
   bool wrote_pidfile_ = false;
-  std::jthread log_rotation_;
 };
 
 }  // namespace raftkv::server

@@ -9,6 +9,7 @@ import signal
 import socket
 import subprocess
 import tempfile
+import time
 import unittest
 from pathlib import Path
 
@@ -151,6 +152,25 @@ class Directives(InFolder):
         with self.assertRaises(ConnectionLost):
             call("SHUTDOWN")
         until(lambda: not pidfile.exists() and "is exiting" in log.read_text(), 30, "a clean exit")
+
+    def test_a_stalled_logfile_does_not_block_the_exit(self):
+        log = self.home / self.write("log")
+        with self.running("--logfile", "log", awaited=""):
+            until(lambda: READY in log.read_text(), 30, READY)
+            os.mkfifo(self.home / "fifo")  # opening it blocks, as on a stalled disk
+            os.rename(self.home / "fifo", log)
+            time.sleep(2 * TIME_FACTOR)  # the log is reopened once a second
+            self.assertEqual(call("SET", "x", 1), "OK")
+
+    def test_a_daemon_starts_with_closed_standard_streams(self):
+        conf = self.write("redis.conf", "port 6379", "daemonize yes", "pidfile pid", "logfile log")
+        self.assertEqual(self.run_to_end(conf, preexec_fn=lambda: os.closerange(0, 3)).returncode, 0)
+        pidfile, log = self.home / "pid", self.home / "log"
+        self.addCleanup(lambda: pidfile.exists() and os.kill(int(pidfile.read_text()), signal.SIGKILL))
+        until(lambda: READY in log.read_text(), 30, READY)
+        self.assertEqual(call("SET", "x", 1), "OK")
+        os.kill(int(pidfile.read_text()), signal.SIGTERM)
+        until(lambda: not pidfile.exists(), 30, "a clean exit")
 
 
 class DeclaredUsers(InFolder):
