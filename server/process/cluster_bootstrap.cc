@@ -11,6 +11,7 @@
 
 #include "server/command/info/process_memory.h"
 #include "server/process/loop/system_clocks.h"
+#include "server/process/node_storage.h"
 #include "server/process/restart_process.h"
 #include "server/process/startup/redis_data.h"
 #include "server/recovery/dump_reader.h"
@@ -68,7 +69,8 @@ Result<> ClusterBootstrap::import_dump(const std::function<Result<>()>& check_re
                                  .flags = {config_.members, config_.shard_id},
                                  .databases = config_.replica.databases,
                                  .cluster_version = config_.replica.cluster_version_max,
-                                 .shard = config_.replica.shard};
+                                 .shard = config_.replica.shard,
+                                 .check_room = check_room_for_new_log};
   const auto report = RAFTKV_TRY(import_rdb(options));
   remove_imported_dump(config_.data_dir);
   RAFTKV_TRY(record_redis_import(config_));

@@ -19,13 +19,21 @@
 namespace raftkv::server {
 namespace {
 
+storage::RocksLogOptions log_options_for_machine() {
+  storage::RocksLogOptions log;
+  log.memtable_bytes /= small_machine_divisor(usable_memory());
+  return log;
+}
+
+}  // namespace
+
 // A node that has a log may start with any amount of free space, because it can still serve reads.
-Result<> check_room_for_new_log(const std::string& data_dir, const storage::RocksLogOptions& log) {
+Result<> check_room_for_new_log(const std::string& data_dir, uint64_t data_bytes) {
   RAFTKV_TRY(storage::check_log_is_not_lost(data_dir));
   std::error_code error;
   if (std::filesystem::exists(data_dir + "/log/CURRENT", error)) return {};
   const uint64_t free = std::filesystem::space(data_dir, error).available;
-  const uint64_t needed = storage::free_bytes_for_new_log(log);
+  const uint64_t needed = storage::free_bytes_for_new_log(log_options_for_machine()) + data_bytes;
   if (error || free >= needed) return {};
   return make_error(
       ErrorCode::kDiskFull,
@@ -33,8 +41,6 @@ Result<> check_room_for_new_log(const std::string& data_dir, const storage::Rock
                   "to accept writes; free up disk space, or specify a different --data_dir",
                   data_dir, human_bytes(free), human_bytes(needed)));
 }
-
-}  // namespace
 
 NodeStorage::NodeStorage(Config& config, uv_loop_t* loop, PeerLoop& peer_loop,
                          const ReplicaSlot& replica, DataDirectory& directory,
@@ -63,10 +69,9 @@ Result<raft::RecoveredState> NodeStorage::recover() {
 }
 
 Result<> NodeStorage::open_log(raft::RecoveredState& recovered) {
-  storage::RocksLogOptions log;
-  log.memtable_bytes /= small_machine_divisor(usable_memory());
+  storage::RocksLogOptions log = log_options_for_machine();
   log.first_flush_bytes = per_node_offset(config_.node_id, log.memtable_bytes);
-  RAFTKV_TRY(check_room_for_new_log(config_.data_dir, log));
+  RAFTKV_TRY(check_room_for_new_log(config_.data_dir, /*data_bytes=*/0));
   auto store = RAFTKV_TRY(storage::open_log(config_.data_dir, log));
   store_ = std::move(store);
   const raft::Options& node = config_.replica.raft;

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include <condition_variable>
+#include <filesystem>
 #include <mutex>
 #include <utility>
 
@@ -134,6 +135,9 @@ Result<uint64_t> advance_import(const ImportRdbOptions& options, const std::stri
   storage::Identity identity = directory->identity;
   const auto keep = [&] { return storage::rewrite_identity(options.data_dir, identity); };
   if (!identity.has_cluster()) {
+    std::error_code no_file;
+    const uint64_t bytes = std::filesystem::file_size(options.file, no_file);
+    if (options.check_room && !no_file) RAFTKV_TRY(options.check_room(options.data_dir, bytes));
     identity.import_digest = digest;
     identity = *identity_at_start(identity, options.flags);
     if (auto kept = keep(); !kept) return Failure(kept.error());

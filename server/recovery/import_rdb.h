@@ -10,6 +10,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 
 #include "base/error.h"
@@ -27,6 +28,8 @@ struct ImportRdbOptions {
   uint32_t databases = data::Databases::kDefaultCount;
   uint32_t cluster_version = data::newest_cluster_version();
   uint32_t shard = 1;  // the file must be of this one; a cluster without shards is shard 1
+  // May refuse the import before the directory is tied to the file. May be empty.
+  std::function<Result<>(const std::string& data_dir, uint64_t file_bytes)> check_room{};
 };
 
 struct ImportRdbReport {

@@ -318,14 +318,14 @@ class DiskFull(unittest.TestCase):
             exported = cluster.run_cli("export", "--out", dump)
             self.assertEqual(exported.returncode, 0, exported)
             node.kill()
-            take_the_room(node, 16 << 20)
+            take_the_room(node, 300 << 20)  # enough for the import, but not for any write after it
             node.data_dir += "-imported"
             node.flags.append(f"--import_rdb={dump}")
             node.start()
             until(lambda: not node.alive(), 60, "the node exits")
-            self.assertRegex(node.log_tail(), "could not write .*snapshots")
+            self.assertRegex(node.log_tail(), "a new node needs at least 512")
             self.assertEqual(node.process.returncode, os.EX_TEMPFAIL, node.log_tail())
-            self.assertTrue(resize(node, cluster.disk_bytes))
+            take_the_room(node, 520 << 20)
             node.start()
             cluster.wait_all()
             self.check(cluster, written)
