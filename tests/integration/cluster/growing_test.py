@@ -59,6 +59,7 @@ class Page(unittest.TestCase):
         (single,) = blocks_of("growing.md", "From one node to three")
         secret, restart, update = blocks_of("growing.md", "1. Prepare the first node")
         join, add = blocks_of("growing.md", "2. Add two nodes")
+        (rejoin,) = blocks_of("growing.md", "3. Use all three")
         export = update.splitlines(keepends=True)[0]
 
         first = self.start(1, single)
@@ -78,9 +79,17 @@ class Page(unittest.TestCase):
 
         first.kill()
         self.await_reply(2, "SET after 2", "OK")
-        self.start(1, restart)
+        rejoin = filled(rejoin, {"SHARD_ID": shard_id})
+        first = self.start(1, rejoin)
         for number in self.machines:
             self.await_reply(number, "MGET before after", "1\n2")
+
+        first.kill()
+        first.wait()
+        self.shell(1, "rm -r /var/lib/redis/raftkv-data")
+        self.start(1, rejoin)
+        until(lambda: "17001" in self.shell(1, "ss -ltn"), 30, "the empty node listens", pause=0.1)
+        self.assertNotIn("OK", self.shell(1, "redis-cli SET after 3 || true"))
 
 
 class Addresses(unittest.TestCase):
