@@ -38,7 +38,7 @@ Result<> check_room_for_new_log(const std::string& data_dir, uint64_t data_bytes
   return make_error(
       ErrorCode::kDiskFull,
       fmt::format("the disk containing {} has {} of free space, but a new node needs at least {} "
-                  "to accept writes; free up disk space, or specify a different --data_dir",
+                  "to accept writes; free up disk space, or use a larger disk",
                   data_dir, human_bytes(free), human_bytes(needed)));
 }
 

@@ -1,12 +1,14 @@
 #include "server/process/runtime_settings.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <glog/logging.h>
 #include <sys/stat.h>
 
 #include <algorithm>
 #include <map>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "server/auth/user_files.h"
@@ -17,6 +19,14 @@
 
 namespace raftkv::server {
 namespace {
+
+// Security audits read this value, so it must not claim loopback while `port` is public.
+std::string bind_text(const Config& config) {
+  std::set<std::string_view> hosts{config.listen_host};
+  for (const ListenRequest& request : config.redis.listeners) hosts.insert(request.host);
+  for (const ListenRequest& request : config.redis.default_listeners) hosts.insert(request.host);
+  return fmt::format("{}", fmt::join(hosts, " "));
+}
 
 constexpr std::string_view kRequirepass = "requirepass";
 
@@ -117,7 +127,7 @@ std::vector<Setting> RuntimeSettings::matching(const SettingFilter& wanted) cons
   };
   add(kRequirepass, replica_->access().password_required() ? "(not shown)" : "", true);
   add("port", std::to_string(config_.listen_port));
-  add("bind", config_.listen_host);
+  add("bind", bind_text(config_));
   add("peer_port", std::to_string(config_.peer_port));
   add("http_port", std::to_string(status_.port()));
   return settings;

@@ -144,15 +144,18 @@ void config_get(LocalContext& context) {
       patterns.size() == 1 && patterns[0].find_first_of("*?[\\") == std::string::npos;
   const std::string only_name = is_name ? lower_word(patterns[0]) : "";
   const bool standalone = context.client.standalone;
-  const auto found = settings_matching(context.host, [&](std::string_view name) {
+  auto found = settings_matching(context.host, [&](std::string_view name) {
     const auto matches = [name](const Glob& glob) { return glob.matches(name); };
     return (is_name ? name == only_name : std::ranges::any_of(*globs, matches)) &&
            !(standalone && name == kPerNodeSetting);
   });
   context.reply.map(found.size());
-  for (const Setting& setting : found) {
+  for (Setting& setting : found) {
+    if (standalone && setting.name == "cluster-enabled") setting.value = "no";
+    if (standalone && setting.name == "port")
+      setting.value = reported_port(context.host, context.client);
     context.reply.bulk(setting.name);
-    context.reply.bulk(standalone && setting.name == "cluster-enabled" ? "no" : setting.value);
+    context.reply.bulk(setting.value);
   }
 }
 
@@ -202,6 +205,12 @@ std::string change_node_settings(Host& host, Args pairs) {
   if (!changes) return changes.error().text;
   const auto changed = host.settings.change(*changes);
   return changed ? "" : config_set_failure(changed.error().name, changed.error().reason);
+}
+
+std::string reported_port(const Host& host, const ClientState& client) {
+  const int64_t port = parse_integer(split_address(client.local_address).port).value_or(0);
+  return std::to_string(client.standalone && port != 0 ? port
+                                                       : host.settings.numbers().client_port);
 }
 
 std::string setting_value(const Host& host, std::string_view name) {

@@ -17,6 +17,10 @@ std::span<const CommandSpec> config_subcommands();
 std::string change_node_settings(Host& host, Args pairs);
 std::string config_set_failure(std::string_view name, std::string_view reason);
 
+// The port that INFO and CONFIG GET report. A TCP client of the standalone port gets the port that
+// it has connected to, because the client port would treat it as a cluster client.
+std::string reported_port(const Host& host, const ClientState& client);
+
 // Empty if there is no such setting.
 std::string setting_value(const Host& host, std::string_view name);
 

@@ -60,7 +60,7 @@ void write_info_server(const InfoSource& source, InfoText& text) {
   text.field("process_id", getpid());
   text.field("process_supervised", "no");
   text.field("run_id", host.node.run_id());
-  text.field("tcp_port", host.settings.numbers().client_port);
+  text.field("tcp_port", reported_port(host, source.client));
   text.field("server_time_usec", host.node.wall_us());
   text.field("uptime_in_seconds", uptime_s);
   text.field("uptime_in_days", uptime_s / 86'400);

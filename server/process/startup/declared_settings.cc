@@ -19,6 +19,12 @@ constexpr char kDeclaredNamesFile[] = "/.declared";
 // No entry has this index, so users that are remembered until then stay until finish_start().
 constexpr uint64_t kUntilStartFinishes = UINT64_MAX;
 
+bool needs_upgrade(const StateMachine& state, std::string_view name, std::string_view value) {
+  SharedSettings settings;
+  return settings.set(name, value) &&
+         settings.eviction.policy.cluster_version() > state.cluster_version();
+}
+
 }  // namespace
 
 Result<> DeclaredSettings::start() {
@@ -78,6 +84,14 @@ DeclaredSettings::Command DeclaredSettings::plan_settings() const {
   }
   Command command;
   for (const auto& [name, value] : values) {
+    // The command is atomic, so this value would keep the other settings from being applied.
+    if (needs_upgrade(replica_->state(), name, value)) {
+      events_.report(Severity::kWarning, "settings",
+                     fmt::format("{} '{}' is not applied, because it requires a newer cluster "
+                                 "version. Run 'raftkv-cli upgrade finish', then use CONFIG SET.",
+                                 name, value));
+      continue;
+    }
     if (replica_->state().settings().exact_text(name) != value)
       command.insert(command.end(), {name, value});
   }

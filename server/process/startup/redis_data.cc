@@ -77,6 +77,25 @@ Result<> check_for_final_dump(const Config& config) {
   return {};
 }
 
+// Explains why a single node, whose command line may have been meant for Redis, does not replace
+// it.
+void explain_native_start(const Config& config) {
+  const GivenSettings& given = config.given;
+  if (given.has("cluster") || config.may_join() || config.replica.shard != 1) return;
+  const bool own_directory = given.has("data_dir");
+  if (own_directory && !given.redis().used) return;
+  LOG_IF(INFO, !own_directory && !given.has("standalone_listen"))
+      << "port 6379 is not opened by default, because the command line has RaftKV's own flags; to "
+         "open it, add '--port 6379'";
+  const std::string dump = dump_path(config);
+  const auto identity = storage::peek_identity(config.data_dir).value_or(std::nullopt);
+  if (!may_exist(dump) || (identity && !identity->import_digest.empty())) return;
+  LOG(WARNING) << fmt::format(
+      "{0} is not loaded, because the node was started with {1}. To replace the node's data with "
+      "that file, stop the node, move {2} elsewhere, and add --import_rdb={0}",
+      dump, own_directory ? "--data_dir" : "RaftKV's own flags", config.data_dir);
+}
+
 }  // namespace
 
 bool has_redis_style_directory(const Config& config) {
@@ -84,7 +103,10 @@ bool has_redis_style_directory(const Config& config) {
 }
 
 Result<std::string> find_redis_dump(const Config& config) {
-  if (!config.redis.adopts_data) return "";
+  if (!config.redis.adopts_data) {
+    explain_native_start(config);
+    return "";
+  }
   const RedisOptions& redis = config.given.redis();
   const std::string dump = dump_path(config);
   const auto identity = RAFTKV_TRY(storage::peek_identity(config.data_dir));
@@ -92,7 +114,7 @@ Result<std::string> find_redis_dump(const Config& config) {
   const bool has_dump = may_exist(dump);
   if (has_dump && may_exist(dump + kImportRecordSuffix)) {
     return wrong(fmt::format(
-        "{0} was already imported, but the data directory {1} is now missing or empty. Restore "
+        "{0} was already imported, but the data directory {1} is missing or incomplete. Restore "
         "that directory, which has all later writes. Otherwise, delete {0}{2} to import the file "
         "again, or move {0} elsewhere to start without data",
         dump, config.data_dir, kImportRecordSuffix));

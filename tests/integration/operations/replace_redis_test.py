@@ -228,6 +228,13 @@ class Ports(InFolder):
             call("SHUTDOWN")
         self.assertEqual(node.wait(SECONDS), 0)
 
+    def test_it_reports_the_port_of_the_connection_and_its_public_addresses(self):
+        self.start("--unixsocket", "socket")
+        for port, reported in (6379, 6379), (7001, 7001), (str(self.home / "socket"), 7001):
+            self.assertEqual(setting("port", port=port), str(reported))
+            self.assertIn(f"tcp_port:{reported}", str(call("INFO", "server", port=port)))
+        self.assertIn("0.0.0.0", setting("bind").split())
+
     def test_instances_differ_only_in_port_and_dir(self):
         ports = {6379, 7001, 65535}
         for port in ports:
@@ -295,6 +302,11 @@ class ClusterWideSettings(InFolder):
             self.assertEqual([call("CONFIG", "SET", "maxmemory-policy", "allkeys-lfu"), call("CONFIG", "REWRITE")], ["OK", "OK"])
         self.start(flag)
         self.assertEqual([setting("maxmemory-policy"), setting("notify-keyspace-events")], ["allkeys-lfu", "gK"])
+
+    def test_a_policy_of_a_newer_cluster_version_does_not_block_the_others(self):
+        node = self.start("--port", "6379", "--max_cluster_version=2", "--maxmemory-policy", "allkeys-lrm", "--lfu-log-factor", "3")
+        self.assertEqual([setting("maxmemory-policy"), setting("lfu-log-factor")], ["noeviction", "3"])
+        self.assertIn("'allkeys-lrm' is not applied", node.log())
 
     def test_in_a_cluster_they_are_only_the_initial_values(self):
         with Cluster(3, ["--maxmemory-policy=allkeys-lru"]) as cluster:
@@ -369,11 +381,21 @@ class ExistingData(InFolder):
         self.start("--appendonly", "yes")
         self.assertEqual(call("LLEN", "jobs"), 4)
 
+    def test_a_start_with_flags_of_raftkv_explains_how_to_replace_redis(self):
+        self.leave_redis_data()
+        words = "--maxmemory", "100mb", "--log_format=json"
+        with self.running(*words, awaited="is running release") as node:
+            self.assertRegex(node.log(), "(?s)port 6379 is not opened.*dump.rdb is not loaded")
+        shutil.rmtree(self.home / "raftkv-data")
+        self.start(*words, "--port", "6379")
+        self.assertEqual(call("LLEN", "jobs"), 2)
+
     def test_a_node_with_its_own_data_dir_imports_nothing(self):
         self.leave_redis_data()
         for _ in range(2):
-            with self.running("--data_dir=own", "--save", ""):
+            with self.running("--data_dir=own", "--save", "") as node:
                 self.assertEqual(call("DBSIZE"), 0)
+            self.assertIn("dump.rdb is not loaded", node.log())
 
     def test_the_entrypoint_of_the_image_adopts_a_volume(self):
         self.leave_redis_data()
