@@ -224,7 +224,10 @@ void Core::persisted(const PersistToken& token) {
 
 MonotonicUs Core::disk_stall_deadline() const {
   const auto since = disk.busy_since();
-  return since ? *since + options.disk_stall_us : kNever;
+  // A write that begins a new log file takes up to three syncs, and must not make a slow disk count
+  // as hung. The allowance is negligible for a disk that was fast until it hung.
+  const uint64_t allowance_us = 2 * std::min(disk.last_latency_us(), options.disk_stall_us);
+  return since ? *since + options.disk_stall_us + allowance_us : kNever;
 }
 
 }  // namespace raftkv::raft

@@ -32,8 +32,10 @@ std::optional<Resource> bottleneck(const MemberStatus& member, const MemberStatu
   const auto much_worse = [&](uint64_t NodeSpeed::* value, uint64_t threshold) {
     return own.*value >= std::max(threshold, kMuchSlowerFactor * theirs.*value);
   };
+  const bool load_would_follow =
+      own.cpu_is_busy && own.cpu_quota_percent > theirs.cpu_quota_percent / kMuchSlowerFactor;
   // The CPU comes first, because waiting for it also inflates the other measurements.
-  if (!own.cpu_is_busy && much_worse(&NodeSpeed::cpu_wait_percent, kStarvedPercent))
+  if (!load_would_follow && much_worse(&NodeSpeed::cpu_wait_percent, kStarvedPercent))
     return Resource::kCpu;
   // A sync in progress shows a slow disk several seconds before the median does.
   if (much_worse(&NodeSpeed::sync_us, kSevereLatencyUs) &&

@@ -142,6 +142,7 @@ std::string encode_speed(const NodeSpeed& speed) {
   put_varint(bytes, speed.quorum_round_trip_us);
   put_byte(bytes, speed.cpu_is_busy ? 1 : 0);
   put_byte(bytes, speed.network_is_busy ? 1 : 0);
+  put_varint(bytes, speed.cpu_quota_percent);
   return bytes;
 }
 
@@ -151,7 +152,8 @@ std::optional<NodeSpeed> decode_speed(std::string_view bytes) {
                         .cpu_wait_percent = in.varint("CPU wait"),
                         .quorum_round_trip_us = in.varint("round trip"),
                         .cpu_is_busy = in.byte("flag") != 0,
-                        .network_is_busy = in.byte("flag") != 0};
+                        .network_is_busy = in.byte("flag") != 0,
+                        .cpu_quota_percent = in.varint("CPU quota")};
   return in.failed() ? std::nullopt : std::optional(speed);
 }
 

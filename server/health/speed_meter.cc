@@ -8,7 +8,10 @@ namespace {
 
 // Shorter waits on a run queue are ordinary time slicing.
 constexpr uint64_t kLongCpuWaitUs = 10'000;
+// A node is busy if it uses this share of the CPU time that is available to it.
 constexpr uint64_t kBusyCpuPercent = 25;
+// Keeps the background work of a nearly stopped node from counting as load.
+constexpr uint64_t kAvailablePercentMin = 30;
 constexpr uint64_t kDiskProbeIntervalUs = 10'000'000;
 
 uint64_t long_cpu_waits_us(const CpuTimes& now, const CpuTimes& before) {
@@ -41,11 +44,14 @@ void SpeedMeter::add(const Reading& reading) {
 }
 
 NodeSpeed SpeedMeter::speed() const {
+  const uint64_t available_percent = std::min(
+      std::max(100 - cpu_wait_percent_.get(), kAvailablePercentMin), previous_.cpu.quota_percent);
   return {.sync_us = sync_us_.get(),
           .cpu_wait_percent = cpu_wait_percent_.get(),
           .quorum_round_trip_us = round_trip_us_.get(),
-          .cpu_is_busy = cpu_percent_.get() >= kBusyCpuPercent,
-          .network_is_busy = network_is_busy_.get() != 0};
+          .cpu_is_busy = 100 * cpu_percent_.get() >= kBusyCpuPercent * available_percent,
+          .network_is_busy = network_is_busy_.get() != 0,
+          .cpu_quota_percent = previous_.cpu.quota_percent};
 }
 
 // A suspect disk is probed continuously, so that the median follows a fault or a recovery quickly.

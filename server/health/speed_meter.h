@@ -15,6 +15,7 @@ struct NodeSpeed {
   // The node's own work may explain the waits for a CPU, or the round trips.
   bool cpu_is_busy = false;
   bool network_is_busy = false;
+  uint64_t cpu_quota_percent = UINT64_MAX;  // of one core; UINT64_MAX: no quota
 
   friend bool operator==(const NodeSpeed&, const NodeSpeed&) = default;
 };
@@ -26,6 +27,7 @@ struct CpuTimes {
   uint64_t timeslices = 0;   // how often the main thread has been scheduled
   // Standby::overslept_us(). This also shows pauses of the whole process or virtual machine.
   uint64_t overslept_us = 0;
+  uint64_t quota_percent = UINT64_MAX;  // the current limit, as in NodeSpeed
 };
 
 // A disk with slower syncs than this is reported. A suitable disk needs a tenth of it.

@@ -34,6 +34,7 @@ void Server::sample_at_start() {
 void Server::sample_cpu() {
   CpuTimes& cpu = process_.cpu;
   cpu.running_us = read_clock_ns(CLOCK_PROCESS_CPUTIME_ID) / 1000;
+  cpu.quota_percent = cpu_quota_percent();
   if (standby_) cpu.overslept_us = standby_->overslept_us();
   // The file describes the main thread. Some kernels do not have it.
   std::ifstream scheduler("/proc/self/schedstat");

@@ -29,12 +29,13 @@ uint64_t read_memory_limit(const std::string& folder, bool version_2) {
   return read_cgroup_limit_file(folder + (version_2 ? "/memory.max" : "/memory.limit_in_bytes"));
 }
 
-uint64_t read_core_limit(const std::string& folder, bool version_2) {
+uint64_t read_cpu_quota_percent(const std::string& folder, bool version_2) {
   const uint64_t quota =
       read_cgroup_limit_file(folder + (version_2 ? "/cpu.max" : "/cpu.cfs_quota_us"));
   const uint64_t period = version_2 ? read_cgroup_limit_file(folder + "/cpu.max", 1)
                                     : read_cgroup_limit_file(folder + "/cpu.cfs_period_us");
-  return quota == UINT64_MAX || period == 0 ? UINT64_MAX : std::max<uint64_t>(quota / period, 1);
+  return quota == UINT64_MAX || period == 0 ? UINT64_MAX
+                                            : std::max<uint64_t>(100 * quota / period, 1);
 }
 
 // Returns the smallest limit of the process's cgroup and its ancestors. In a container the path may
@@ -66,12 +67,16 @@ uint64_t control_group_limit(const std::string& root) {
   return smallest_cgroup_limit(root, "memory", read_memory_limit);
 }
 
+uint64_t cpu_quota_percent(const std::string& root) {
+  return smallest_cgroup_limit(root, "cpu", read_cpu_quota_percent);
+}
+
 uint64_t usable_cores(const std::string& root) {
   cpu_set_t allowed;
   const bool known = sched_getaffinity(0, sizeof allowed, &allowed) == 0;
   const auto cores =
       static_cast<uint64_t>(known ? CPU_COUNT(&allowed) : sysconf(_SC_NPROCESSORS_ONLN));
-  return std::min(cores, smallest_cgroup_limit(root, "cpu", read_core_limit));
+  return std::min(cores, std::max<uint64_t>(cpu_quota_percent(root) / 100, 1));
 }
 
 uint64_t usable_memory() {

@@ -23,6 +23,9 @@ constexpr uint64_t small_machine_divisor(uint64_t usable_bytes) {
 // folder that has /proc and /sys.
 uint64_t control_group_limit(const std::string& root = "");
 
+// The cgroup's quota of processor time, in percent of one core; UINT64_MAX: none.
+uint64_t cpu_quota_percent(const std::string& root = "");
+
 // The cores that the process may run on, or as many as its cgroup's quota of processor time fills.
 uint64_t usable_cores(const std::string& root = "");
 

@@ -74,6 +74,18 @@ TEST(SlowNode, ATransferToAHungDiskEnds) {
   EXPECT_TRUE(cluster.run(kTimeout + kHeartbeat)[1].propose("c")) << "the hang is known by now";
 }
 
+TEST(SlowNode, ALeaderSurvivesAWriteThatTakesThreeOfItsUsualSyncs) {
+  Host host(options_for(1, {1}), kStart);
+  host.pump();
+  host.set_autosync(false);
+  for (const uint64_t syncs : {1, 3, 4}) {
+    ASSERT_TRUE(host.propose("a"));
+    host.advance(syncs * kSlowSync);
+    EXPECT_EQ(host->is_leader(), syncs <= 3);
+    host.sync();
+  }
+}
+
 TEST(SlowNode, AProbeRevealsAHungDiskOnAnIdleNode) {
   Cluster cluster(3);
   cluster.make_leader(1)[2].set_autosync(false);

@@ -65,10 +65,12 @@ TEST_F(MonitorTest, OnlyLongWaitsForACpuCount) {
   for (const uint64_t timeslices : {1000, 10}) {
     for (int second = 0; second < 5; ++second) {
       process.cpu.runnable_us += 600'000;
+      process.cpu.running_us += 150'000;
       process.cpu.timeslices += timeslices;
       pass(kSecond);
     }
     EXPECT_EQ(monitor.own().speed->cpu_wait_percent, timeslices == 10 ? 60u : 0u);
+    EXPECT_EQ(monitor.own().speed->cpu_is_busy, timeslices == 10) << "15% of the available 40%";
   }
 }
 

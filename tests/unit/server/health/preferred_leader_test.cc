@@ -130,6 +130,14 @@ TEST_F(SlowLeader, StaysIfItsLoadIsTheCause) {
   EXPECT_EQ(next_choice(), Choice());
 }
 
+TEST_F(SlowLeader, ThatIsThrottledHandsOverOnlyToAMuchLargerQuota) {
+  node(1).speed = {.cpu_wait_percent = 60, .cpu_is_busy = true, .cpu_quota_percent = 15};
+  node(2).speed = node(3).speed = NodeSpeed{.cpu_quota_percent = 15};
+  EXPECT_EQ(next_choice(), Choice());
+  node(3).speed = NodeSpeed{};
+  EXPECT_EQ(next_choice().first, 3u);
+}
+
 TEST_F(SlowLeader, APriorityOutweighsDistanceButNoFault) {
   node(3).leader_priority = 1;
   for (const NodeSpeed& speed : kSlowSpeeds) {
