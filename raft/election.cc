@@ -254,8 +254,15 @@ void Election::refuse(const Message& message, const VoteRequest& request) {
   core_.reply(message.from, VoteReply{.pre = request.pre, .granted = false});
 }
 
+// The other voters may need as long for their syncs as this node did, after finishing another one.
+bool Election::election_is_in_progress() const {
+  const uint64_t sync_us = std::min(core_.disk.last_latency_us(), core_.options.disk_stall_us);
+  return core_.vote_is_syncing() ||
+         (last_contact_ < vote_durable_at_ && core_.now < vote_durable_at_ + 2 * sync_us);
+}
+
 void Election::on_vote_request(const Message& message, const VoteRequest& request) {
-  if (request.pre && core_.vote_is_syncing()) return;
+  if (request.pre && election_is_in_progress()) return;
   // A node that hears its leader neither votes nor takes over the candidate's term. Otherwise a
   // node with a bad link, or a removed one, could depose a leader that serves the others.
   const bool turned_down = has_recent_leader() && !request.transfer;

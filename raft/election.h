@@ -20,9 +20,9 @@
 //
 // An election takes two consecutive syncs, the candidate's and the voter's, and either may be
 // longer than the election timeout. Three rules let such an election finish:
-//  - While a node syncs its vote, it neither starts a pre-vote nor answers one. A new term
-//  therefore
-//    begins only when a quorum has finished voting in the current one.
+//  - While a node syncs its vote, it starts no pre-vote. It answers none until the time for two
+//  more
+//    syncs has passed. A new term therefore begins only when the voting is over.
 //  - The timer restarts when the vote is durable, extended by the time that the sync took.
 //  - A candidate that times out and starts a pre-vote still counts the votes of its current term.
 #pragma once
@@ -95,6 +95,7 @@ class Election {
   void count(Votes& votes, NodeId voter, Vote vote) const;
   Tally tally_of(const Votes& votes) const;
   void ask_for_votes(bool pre, bool transfer, Term term);
+  bool election_is_in_progress() const;
   void refuse(const Message& message, const VoteRequest& request);
   void set_timer() { set_timer(core_.options.election_timeout_us); }
   void set_timer(uint64_t timeout_us);

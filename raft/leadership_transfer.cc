@@ -13,7 +13,6 @@ bool LeadershipTransfer::start(NodeId target, std::span<const Progress> peers) {
   if (!choose_target(target, peers)) return false;
   any_target_ = target == 0;
   deadline_ = core_.now + core_.options.election_timeout_us;
-  // The target finishes its current sync, then syncs the rest of the log, and then its vote.
   last_deadline_ = core_.now + core_.options.timeout_with_syncs_us(3);
   advance(peers);
   return true;
@@ -46,6 +45,8 @@ void LeadershipTransfer::advance(std::span<const Progress> peers) {
   const auto peer = std::ranges::find(peers, target_, &Progress::id);
   RAFTKV_CHECK(peer != peers.end(), std::to_string(target_) + " is not a follower");
   if (peer->match() < core_.log.last_index()) return;
+  // The target finishes its current sync, and then syncs its vote.
+  last_deadline_ = core_.now + core_.options.timeout_with_syncs_us(3);
   round_before_timeout_now_ = peer->sent_round();
   timeout_now_sent_ = true;
   lease_revoked_ = true;

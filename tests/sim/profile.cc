@@ -218,6 +218,7 @@ Profile Profile::with_liveness(uint64_t seed) {
   options.raft.heartbeat_us = defaults.heartbeat_us;
   options.raft.inflight_messages_max = defaults.inflight_messages_max;
   options.raft.append_bytes_max = defaults.append_bytes_max;
+  options.snapshots.limits.patience_us = 6'000'000;
   options.commit_stall_us = options.raft.timeout_with_syncs_us(2);
   return profile;
 }

@@ -264,6 +264,7 @@ std::string SimClient::stale(const Pending& command, const Reply& reply) const {
   const std::string& name = command.step.args[0];
   // A node may say without asking others that a watched key may have changed.
   if (playing_->reads_stale() || (name == "EXEC" && reply.is_nil())) return "";
+  if (reply.is_error() && reply.text.starts_with("NOLINK ")) return "";  // depends on no data
   if (command.step.local || node_->applied_index() >= command.committed) return "";
   return fmt::format("stale: node {} answered {} from index {}, but {} was committed before",
                      node_->id(), name, node_->applied_index(), command.committed);

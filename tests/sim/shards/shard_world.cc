@@ -157,7 +157,8 @@ void ShardWorld::check_owners(SimNode& node) {
   const server::StateMachine& state = node.replica().state();
   const server::ShardState& shard = state.shard();
   if (shard.record().number == 0 || node.loading()) return;
-  if (shard.record().replaced || shard.is_disputed()) {
+  // A follower of shard 1 may hear the other shards before it has applied its own JOIN.
+  if (shard.record().replaced || node.replica().gossip().is_disputed()) {
     return fail(fmt::format("node {} has suspended the healthy shard {}: {}", node.id(),
                             node.shard(), node.replica().gossip().suspension()));
   }

@@ -290,6 +290,8 @@ TEST_F(ClockStep, OfOneClockOrOfAFewSecondsDurationIsIgnored) {
 TEST_F(ClockStep, BackOnlyUndoesAStepForward) {
   run_with_clocks(kDayMs, kDayMs, 12);
   ASSERT_EQ(stepped_ms(), kDayMs);
+  run_with_clocks(-kDayMs, -kDayMs, 2);
+  EXPECT_EQ(stepped_ms(), 0) << "absolute expiry times must not stay in the past";
   run_with_clocks(-kDayMs, -kDayMs, 30);
   EXPECT_EQ(stepped_ms(), 0);
 }
