@@ -353,6 +353,13 @@ Result<SlotMap> restored_slots(const RaftGroups& groups, bool force) {
 }
 
 Result<JoinReport> make_ordinary(ShardAdmin& group, JoinOptions options) {
+  if (options.supersede && group.record().is_alone() && !is_restored(group) &&
+      !supersedes_any(group.record().topology.cluster_id)) {
+    return group.error(
+        "has no record of other shards, so --supersede cannot stop them. If its backup predates "
+        "sharding, stop the nodes of all old shards, and remove wait_to_join from its settings. It "
+        "then serves all slots without this command");
+  }
   if (group.report().phase == ShardPhase::kSingle)
     return JoinReport{"The cluster already serves all slots."};
   if (!is_restored(group))

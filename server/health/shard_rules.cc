@@ -25,10 +25,10 @@ bool is_catching_up(const ClusterStatus& cluster) {
 // The log does not say why a group is outdated, so the advice covers all causes.
 const char* detached_advice(const ShardRecord& record) {
   if (!record.replaced) {
-    return "If all shards were restored, run 'raftkv-cli shards create --supersede'. If only this "
-           "shard was "
-           "lost, run 'raftkv-cli shards replace' (docs/operating/shards.md). If you are testing a "
-           "backup, see docs/operating/restore-drill.md.";
+    return "If all shards were restored, run 'raftkv-cli shards create'. Add --supersede only to "
+           "stop the cluster that was backed up, and never in a drill "
+           "(docs/operating/restore-drill.md). If only this shard was lost, run 'raftkv-cli shards "
+           "replace' (docs/operating/shards.md).";
   }
   return "Keep the data of these nodes. If other nodes have taken their place, stop them. If they "
          "were started from old copies of their disks, start them from the current disks. If those "

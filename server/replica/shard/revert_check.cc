@@ -44,7 +44,10 @@ std::string RevertCheck::position_message(uint32_t shard) const {
 
 void RevertCheck::on_position(const ShardPeers::Received& received, std::string_view bytes) {
   WireReader in(bytes);
-  const Heard theirs{received.grant.token, read_log_position(in)};
+  // A position is valid only for this pair of grants. A removed shard may join another cluster, and
+  // all clusters that began as one restored shard have the same token for shard 1.
+  const uint64_t tokens = received.grant.token ^ shard_.record().self().grant.token;
+  const Heard theirs{tokens, read_log_position(in)};
   const Heard ours{in.varint("grant token"), read_log_position(in)};
   const uint32_t sender = received.from.shard;
   if (in.failed() || !shard_.topology().is_live(sender)) return;
@@ -52,7 +55,7 @@ void RevertCheck::on_position(const ShardPeers::Received& received, std::string_
   Heard& known = heard_.at(sender);
   if (known.grant_token != theirs.grant_token || theirs.position.includes(known.position))
     known = theirs;
-  if (ours.grant_token != shard_.record().self().grant.token || accepted_by_[sender]) return;
+  if (ours.grant_token != tokens || accepted_by_[sender]) return;
   if (own_position().includes(ours.position)) {
     accepted_by_[sender] = ours.position.term == consensus_.leading_term();
   } else {

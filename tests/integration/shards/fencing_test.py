@@ -17,6 +17,7 @@ class Conflicts(RunbookTestCase):
         for number in production:
             self.sharded.start_shard(number, [self.restore(number)], nodes=1)
         self.refused("shards move 0-99 --to 2", "was restored and has not joined")
+        self.refused("doctor", "never in a drill")
         self.change("create", 1, 2)
         for node in (node for group in self.groups for node in group.nodes):
             self.eventually(lambda node=node: status(node)["findings"][0]["rule"] == "slot-conflict", f"{node} reports it")
@@ -42,6 +43,28 @@ class Conflicts(RunbookTestCase):
             self.refused(command, "shard 2")
         self.swap_disks(2)
         self.assert_recovered()
+
+    def test_a_removed_shard_does_not_stop_the_next_cluster_that_it_joins(self):
+        self.start(2)
+        self.write(b"first")
+        self.back_up()
+        self.start_afresh(2)
+        for restarts in (1, 0):  # so the first cluster has the higher term
+            self.start_afresh(1, self.restore(1))
+            self.change("create --force", 1)
+            for _ in range(restarts):
+                self.stop(1)
+                self.shards[1].start()
+            self.change("add --force", 2)
+            self.must("shards remove 2")
+        self.assertEqual(shard_state(self.shards[1])["phase"], "single")
+
+    def test_a_backup_that_predates_sharding_cannot_supersede(self):
+        self.start(1)
+        self.must("backup --to archive")
+        self.sharded.add(2)
+        self.sharded.start_shard(1, [self.restore(1)])
+        self.refused(f"shards create --supersede {self.sharded.address_of(1)}", "stop the nodes of all old shards")
 
     def test_an_empty_shard_1_that_waits_to_join_takes_no_write(self):
         self.start(2, flags=["--wait_to_join"])
