@@ -86,6 +86,19 @@ TEST(SlowNode, ALeaderSurvivesAWriteThatTakesThreeOfItsUsualSyncs) {
   }
 }
 
+TEST(SlowNode, KnowsForHowLongItsDiskHasFinishedNoWrite) {
+  Host host(options_for(1, {1}), kStart);
+  host.pump();
+  host.set_autosync(false);
+  host.advance(kSlowSync);
+  EXPECT_EQ(host->status().disk_wait_us, 0U) << "it has nothing to write";
+  ASSERT_TRUE(host.propose("a") && host.propose("b"));
+  host.advance(kSlowSync);
+  EXPECT_EQ(host->status().disk_wait_us, kSlowSync);
+  host.sync(1);
+  EXPECT_EQ(host->status().disk_wait_us, 0U) << "it is busy, but makes progress";
+}
+
 TEST(SlowNode, AProbeRevealsAHungDiskOnAnIdleNode) {
   Cluster cluster(3);
   cluster.make_leader(1)[2].set_autosync(false);

@@ -145,18 +145,6 @@ TEST_F(MonitorTest, ANewMemberIsSilentOnlySinceItWasAdded) {
   EXPECT_EQ(monitor.cluster().members.back().silent_us, 6 * kSecond);
 }
 
-TEST_F(MonitorTest, KnowsForHowLongItsDiskHasFinishedNoWrite) {
-  host.status_field.durable = host.status_field.last = 10;
-  for (int i = 0; i < 3; ++i) pass(kSecond);
-  EXPECT_EQ(monitor.own().disk_wait_us, 0) << "it has nothing to write";
-  host.status_field.last = 20;
-  for (int i = 0; i < 3; ++i) pass(kSecond);
-  EXPECT_EQ(monitor.own().disk_wait_us, 3 * kSecond);
-  host.status_field.durable = 11;
-  pass(kSecond);
-  EXPECT_EQ(monitor.own().disk_wait_us, 0) << "it is busy, but makes progress";
-}
-
 TEST_F(MonitorTest, ALateReportDoesNotPutAClockBack) {
   pass(kSecond);
   const uint64_t now_us = host.wall_us_field;

@@ -239,7 +239,8 @@ TEST_F(Scripts, AreStoppedSoonWhateverTakesTheirTime) {
            "return ('a'):rep(1000000):find('(a*)%1b')",
            "return ('a'):rep(1000000):match(('a'):rep(500000) .. 'b')",
            "return ('('):rep(4000000):find('%b()')",
-           "return ('a'):rep(4000000):find('[' .. ('b'):rep(4000000) .. ']')",
+           "local s, set = ('a'):rep(4000000), '[' .. ('b'):rep(4000000) .. ']' while true do "
+           "s:find(set) end",
            "local s = ('1'):rep(4000000) while true do local n = s + 0 end",
            "local s = ('x'):rep(4000000) while true do redis.sha1hex(s) end",
            "local t = {} for i = 1, 20000 do t[i] = {} end while true do collectgarbage() end",

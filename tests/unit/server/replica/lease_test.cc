@@ -275,10 +275,15 @@ TEST(Absence, SideMessagesWaitInABoundedQueue) {
   EXPECT_TRUE(member.core().visit().side_messages.empty());
 }
 
-TEST(Absence, NoElectionStartsUntilTheMainThreadIsBack) {
+TEST(Absence, ABusyNodeLetsTheOthersCampaignFirst) {
   Member member;
-  member.be_away_ms(5000);
+  member.be_away_ms(790);
   EXPECT_FALSE(member.has_sent<raft::VoteRequest>());
+  EXPECT_EQ(member.core().node().status().fitness, raft::Fitness::kImpaired);
+  member.be_away_ms(1000);
+  EXPECT_TRUE(member.has_sent<raft::VoteRequest>());
+  member.be_away_ms(60'000);
+  EXPECT_EQ(member.core().node().status().fitness, raft::Fitness::kUnfit);
   member.replica().visit_core();
   member.win();
   EXPECT_TRUE(member.replica().is_leader());

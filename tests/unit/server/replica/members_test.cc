@@ -136,7 +136,7 @@ TEST(Members, AChangeWhoseLeaderIsLostIsUnknown) {
   node.settle();
   // The command is sent again for a while, because the new leader may know the result.
   EXPECT_FALSE(client.may_resume_called());
-  node.pass_ms(1000);
+  node.pass_ms(5000);
   node.settle();
   EXPECT_TRUE(client.may_resume_called());
   EXPECT_TRUE(client.send(kAddFour));
@@ -167,7 +167,7 @@ TEST(Members, AChangeWhoseEntryWasReplacedIsUnknownUntilThatIsCommitted) {
     EXPECT_LT(node.replica().consensus().membership().index, index);
     EXPECT_EQ(client.may_resume_called(), committed);
     if (!committed) {
-      node.pass_ms(1000);
+      node.pass_ms(5000);
       node.settle();
       EXPECT_TRUE(client.may_resume_called());
     }
