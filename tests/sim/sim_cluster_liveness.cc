@@ -135,7 +135,9 @@ bool SimCluster::check_transfer() {
   if (!run_until([this] { return is_stable(); }, "a member did not catch up")) return false;
   const std::vector<raft::NodeId>& voters = members_.membership.voters;
   SimNode& target = *nodes_[voters[world_.random().below(voters.size())] - 1];
-  if (!target.up()) return true;
+  // Voters rightly elect another node if the target's first heartbeat misses their timeout.
+  const uint64_t round_trip_us = 2 * link_delay_us_[{leader()->id(), target.id()}];
+  if (!target.up() || round_trip_us >= profile_.node.options.raft.election_timeout_us) return true;
   ++totals_.transfers;
   trace_.say("leadership is to move to node {}", target.id());
   uint64_t next_request_us = 0;

@@ -86,19 +86,24 @@ class JsonDocuments(Followed):
         self.ours.pipeline([("JSON.NUMINCRBY", "d", "$.items[?@.id==7].id", 2), ("JSON.DEL", "d")])
         self.assertEqual([reader.next_write() for _ in range(3)], ["SELECT 0", 'JSON.SET d $["items"][7]["id"] 9', "DEL d"])
 
+    def test_a_member_with_a_slash_is_sent_by_itself_until_valkey_has_connected(self):
+        # A leader remembers a Valkey replica, so this test needs its own.
+        leader = self.enterContext(Cluster(1, ["--external_replica_modules=true"])).wait_leader()
+        ours, reader = self.enterContext(leader.connect()), self.enterContext(Reader(leader))
+        self.assertIn("+FULLRESYNC", reader.psync())
         # Valkey would make two levels of these names.
-        self.ours.pipeline([("JSON.SET", "e", "$", "{}"), ("JSON.SET", "e", "$['a/b']", 1)])
-        self.assertEqual([reader.next_write() for _ in range(2)], ["JSON.SET e $ {}", 'JSON.SET e $["a/b"] 1'])
-        valkey = self.enterContext(self.leader.connect())
+        ours.pipeline([("JSON.SET", "e", "$", "{}"), ("JSON.SET", "e", "$['a/b']", 1)])
+        self.assertEqual([reader.next_write() for _ in range(3)], ["SELECT 0", "JSON.SET e $ {}", 'JSON.SET e $["a/b"] 1'])
+        valkey = self.enterContext(leader.connect())
         self.assertEqual(valkey.call("REPLCONF", "version", "9.0.0"), "OK")
         valkey.send("PSYNC", "?", -1)
         until(lambda: b"+FULLRESYNC" in valkey.socket.recv(4096), 10, "Valkey has its snapshot")
-        self.ours.call("JSON.SET", "e", "$['c/d']", 2)
+        ours.call("JSON.SET", "e", "$['c/d']", 2)
         writes = (write for write in iter(reader.next_write, None) if write != "SELECT 0")
         self.assertEqual(next(writes), 'JSON.SET e $ {"a/b":1,"c/d":2}')
         # It would drop the TTL with the root, and refuse a very long path.
         document = '{"%s":%%d}' % ("n" * 2000)
-        self.ours.pipeline([("JSON.SET", "d", "$", document % 1), ("PEXPIREAT", "d", FAR), ("JSON.NUMINCRBY", "d", "$.*", 1), ("DEL", "d")])
+        ours.pipeline([("JSON.SET", "d", "$", document % 1), ("PEXPIREAT", "d", FAR), ("JSON.NUMINCRBY", "d", "$.*", 1), ("DEL", "d")])
         writes = [write for write in iter(reader.next_write, "DEL d") if write not in ("MULTI", "EXEC")]
         self.assertEqual(writes, [write for n in (1, 2) for write in (f"JSON.SET d $ {document % n}", f"PEXPIREAT d {FAR}")])
 

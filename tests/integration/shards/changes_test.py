@@ -121,7 +121,7 @@ class Parts(ChangesTestCase):
         self.addCleanup(setattr, writer, "stopped", True)
         self.assertIn("8192 slots would move", self.cluster.change("rebalance", "--dry_run"))
         self.assertIn("8192 slots moved", after_more_writes("rebalance"))
-        self.assertEqual(self.cluster.change("rebalance"), "0 slots moved.\n")
+        self.assertRegex(self.cluster.change("rebalance"), "^0 slots moved. .* cannot be split")
         after_more_writes("move", "0-4095", "--to=3")
         after_more_writes("remove", 3)
         writer.stopped = True
