@@ -404,6 +404,9 @@ void World::check_leader(Member& member) {
   if (!is_new) return;
   const Image log = log_of(member);
   for (Index index = std::max<Index>(log.base, 1); index <= committed_.size(); index++) {
+    // Leader completeness covers earlier terms (Raft paper 5.4). Late votes may elect a node whose
+    // term is already over; it can neither commit nor confirm a read.
+    if (commit_terms_[index - 1] > member.node->term()) continue;
     if (log.term_at(index) != committed_[index - 1].term) {
       return fail("the leader of term " + std::to_string(member.node->term()) +
                   " lacks committed entry " + std::to_string(index));
@@ -425,6 +428,7 @@ void World::check_applied(Member& member, const Entry& entry) {
     fail("the log's time went back at " + std::to_string(entry.index));
   }
   committed_.push_back(entry);
+  commit_terms_.push_back(member.node->term());
 }
 
 void World::check_grant(Member& member, const ReadGrant& grant) {

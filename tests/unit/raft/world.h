@@ -140,6 +140,7 @@ class World {
   bool calm_ = false;
 
   std::vector<Entry> committed_;
+  std::vector<Term> commit_terms_;  // for each of them, the term of the node that applied it first
   std::map<Term, NodeId> leaders_;
   std::string broken_;
   size_t steps_ = 0;
