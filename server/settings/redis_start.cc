@@ -95,13 +95,14 @@ Result<> plan_redis_start(Config& config) {
   if (!redis.users.empty() && !config.acl_file.empty()) {
     return wrong("--aclfile cannot be combined with 'user' directives; move them into that file");
   }
-  const auto identity = storage::peek_identity(config.data_dir);
   const bool marked = ::access((config.data_dir + kRedisStyleMarker).c_str(), F_OK) == 0;
-  const bool keeps_its_ports = identity && identity->has_value() && !marked;
   const bool managed = given.has("data_dir") || given.has("cluster") || config.may_join() ||
                        config.replica.shard != 1;
   config.redis.adopts_data = !managed && (marked || given.is_redis_style());
+  if (!redis.used && !config.redis.adopts_data) return {};
 
+  const auto identity = storage::peek_identity(config.data_dir);
+  const bool keeps_its_ports = identity && identity->has_value() && !marked;
   const bool restricted = !redis.bind.empty() || redis.tls_port != 0 || redis.port == 0;
   const bool by_default = (redis.used || config.redis.adopts_data) && !keeps_its_ports &&
                           !given.has("standalone_listen");
