@@ -108,8 +108,8 @@ class Generator:
     def registration(self):
         values = ["'d'", "5", "true", "redis.log", "{}", "{'no-writes', 'Allow-OOM'}", "{'x'}", "{1}", "{nil, 'x'}"]
         fields = {"function_name": "'drawn'", "Callback": "redis.log", "description": "'d'", "FLAGS": "{'allow-stale'}"}
-        # At most one field is wrong: which of two is reported depends on the order of a hash table.
-        fields[self.choice([*fields, "flags", "other", "[1]", "[true]"])] = self.choice(values + ["nil"])
+        # At most one field is wrong, and none is given twice: which of two counts depends on the order of a hash table.
+        fields[self.choice([*fields, "other", "[1]", "[true]"])] = self.choice(values + ["nil"])
         named = "{" + ",".join(f"{name} = {value}" for name, value in fields.items()) + "}"
         arguments = self.choice([named, self.some(["'drawn'", "redis.log", "5", "nil", "{}"], 3, ",")])
         code = f"#!lua name=drawn\nredis.register_function({arguments})".encode()

@@ -95,7 +95,7 @@ class PersistentFaults(unittest.TestCase):
                 cluster.wait_leader(20, besides=node)
 
             def allows_a_stop(stopped):
-                summary = " ".join(one["what"] for one in findings(cluster))
+                summary = cluster.run_cli("doctor", "--json").stdout
                 knows_of_stops = f"{nodes - stopped} of {nodes} " in summary
                 return knows_of_stops and {"allowed": "can be stopped safely" in summary}
 
