@@ -310,7 +310,7 @@ void assign_missing_slots(const RaftGroups& groups, SlotMap& slots) {
 
 // A new ID keeps restored shards apart from their originals, which may still run.
 Result<std::string> new_cluster_id(const ShardAdmin& source, bool supersede) {
-  const std::string id = random_id(kClusterIdDigits);
+  std::string id = random_id(kClusterIdDigits);
   if (!supersede) return id;
   if (!is_restored(source)) return std::unexpected("--supersede requires restored shards");
   return superseding_cluster_id(id, source.record().topology.cluster_id);

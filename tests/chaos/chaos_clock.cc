@@ -3,18 +3,35 @@
 // (named by CHAOS_CLOCK_FILE) has eight bytes: a signed number of microseconds. It is mapped, so a
 // change takes effect at once.
 #include <dlfcn.h>
+#include <fcntl.h>
+#include <sys/mman.h>
 #include <sys/time.h>
+#include <unistd.h>
 
+#include <atomic>
+#include <cstdint>
+#include <cstdio>
+#include <cstdlib>
 #include <ctime>
-
-#include "tests/chaos/mapped_number.h"
 
 namespace {
 
 constexpr int64_t kMicro = 1'000'000;
 
+const std::atomic<int64_t>* map_offset() {
+  const char* path = std::getenv("CHAOS_CLOCK_FILE");
+  const int fd = path != nullptr ? open(path, O_RDONLY | O_CLOEXEC) : -1;
+  void* memory = fd < 0 ? MAP_FAILED : mmap(nullptr, sizeof(int64_t), PROT_READ, MAP_SHARED, fd, 0);
+  if (memory == MAP_FAILED) {
+    std::perror("chaos_clock: CHAOS_CLOCK_FILE");
+    std::abort();
+  }
+  close(fd);
+  return static_cast<const std::atomic<int64_t>*>(memory);
+}
+
 int64_t offset_us() {
-  static const std::atomic<int64_t>* const offset = map_number("CHAOS_CLOCK_FILE");
+  static const std::atomic<int64_t>* const offset = map_offset();
   return offset->load(std::memory_order_relaxed);
 }
 

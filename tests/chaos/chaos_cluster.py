@@ -143,8 +143,8 @@ def enter_namespace(descriptor):
         raise OSError(ctypes.get_errno(), "setns")
 
 
-def write_mapped_number(path, number):
-    """Writes to the existing file, because the server has mapped it."""
+def overwrite_number(path, number):
+    """Writes to the existing file, because the server keeps it open."""
     with open(path, "r+b" if os.path.exists(path) else "w+b") as file:
         file.write(struct.pack("<q", number))
 
@@ -190,10 +190,10 @@ class ChaosNode(Node):
                 enter_namespace(namespace.fileno())
 
     def shift_clock(self, offset_us):
-        write_mapped_number(self.clock_path, offset_us)
+        overwrite_number(self.clock_path, offset_us)
 
     def delay_syncs(self, seconds):
-        write_mapped_number(self.sync_path, int(seconds * 1e6))
+        overwrite_number(self.sync_path, int(seconds * 1e6))
 
     @property
     def ballast(self):
