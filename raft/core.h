@@ -82,7 +82,7 @@ class Core {
   bool needs_persist() const;
   DiskWrite take_persist();
   void persisted(const PersistToken& token);
-  // True if no write has finished for Options::disk_stall_us. Then this node must not lead.
+  // True if no write has finished by disk_stall_deadline(). Then this node must not lead.
   bool disk_stalled() const { return now >= disk_stall_deadline(); }
   MonotonicUs disk_stall_deadline() const;
   // True if entries that this node may have acknowledged were lost, and its durable log is not yet

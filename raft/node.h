@@ -293,7 +293,7 @@ class Node {
 
   // Transfers leadership to the voter `target` (thesis 3.10); 0: to the best-rated voter, and among
   // equals to the one with the most recent log. Proposals are refused until the attempt ends: after
-  // one election timeout, or after timeout_with_syncs_us(3) if the target is responsive but slow.
+  // one election timeout, or timeout_with_syncs_us(3) per step for a slow but responsive target.
   // False if it is not possible now.
   bool transfer(NodeId target);
 
