@@ -1,7 +1,7 @@
 // Settings of jemalloc, with which the server is linked.
 //
 // Freed memory goes back to the system with one system call for each piece, and each call makes the
-// other cores flush their page tables. Many such calls at once have stopped the loop's thread for
+// other cores flush their page tables. Many such calls at once have stopped the main thread for
 // 50 ms. So a background thread of jemalloc makes them. Freed memory also stays in the process for
 // 20 seconds. What a flush of the log or a snapshot has freed is needed again by the next one, and
 // a new page costs more than a used one.

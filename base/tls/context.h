@@ -62,7 +62,7 @@ struct Expiry {
   std::string authority{};  // its subject, "CN=ca"; empty for this side's own certificate
 };
 
-// Copies share one context, and each session keeps its context alive. An error is one line that
+// Copies share one context, and each stream keeps its context alive. An error is one line that
 // names the file or setting, and says what is wrong.
 class Context {
  public:

@@ -34,7 +34,7 @@ constexpr size_t kRecordsMin = 16;
 constexpr auto kKeyUpdateInterval = std::chrono::seconds(1);
 constexpr int kKeyUpdateBurst = 4;
 
-Stream& session_of(BIO* bio) {
+Stream& stream_of(BIO* bio) {
   return *static_cast<Stream*>(BIO_get_data(bio));
 }
 
@@ -94,25 +94,25 @@ bool begins_handshake(std::string_view first_bytes) {
          (first_bytes.size() < 3 || first_bytes[2] != 0);
 }
 
-// The scope of a call into OpenSSL. It charges the session for what that call allocates.
+// The scope of a call into OpenSSL. It charges the stream for what that call allocates.
 class Stream::Call {
  public:
-  explicit Call(Stream& session, int socket = -1, size_t receive_budget = 0) : session_(session) {
-    session.socket_ = socket;
-    session.receive_budget_ = receive_budget;
+  explicit Call(Stream& stream, int socket = -1, size_t receive_budget = 0) : stream_(stream) {
+    stream.socket_ = socket;
+    stream.receive_budget_ = receive_budget;
     // SSL_get_error() would take an earlier error of this thread for one of this call.
     if (ERR_peek_error() != 0) ERR_clear_error();
     meter_ = {};  // the first call of a thread has allocated its error queue
   }
   ~Call() {
-    session_.memory_ += meter_.change();
-    session_.idle_memory_ = std::min(session_.idle_memory_, session_.memory_);
+    stream_.memory_ += meter_.change();
+    stream_.idle_memory_ = std::min(stream_.idle_memory_, stream_.memory_);
   }
   Call(const Call&) = delete;
   Call& operator=(const Call&) = delete;
 
  private:
-  Stream& session_;
+  Stream& stream_;
   HeapMeter meter_;
 };
 
@@ -127,7 +127,7 @@ Stream::Stream(const Context& context, Verify verify) {
   const Call call(*this);
   ssl_ = SSL_new(context.context_.get());
   BIO* const bio = BIO_new(kMethod);
-  RAFTKV_CHECK(ssl_ != nullptr && bio != nullptr, "OpenSSL makes a session");
+  RAFTKV_CHECK(ssl_ != nullptr && bio != nullptr, "OpenSSL makes a stream");
   BIO_set_data(bio, this);
   BIO_set_init(bio, 1);
   SSL_set_bio(ssl_, bio, bio);
@@ -142,30 +142,30 @@ Stream::~Stream() {
 }
 
 std::unique_ptr<Stream> Stream::accept(const Context& context, Verify verify) {
-  std::unique_ptr<Stream> session(new Stream(context, verify));
-  SSL_set_accept_state(session->ssl_);
-  return session;
+  std::unique_ptr<Stream> stream(new Stream(context, verify));
+  SSL_set_accept_state(stream->ssl_);
+  return stream;
 }
 
 std::unique_ptr<Stream> Stream::connect(const Context& context, const std::string& host,
                                         Verify verify) {
-  std::unique_ptr<Stream> session(new Stream(context, verify));
-  SSL* const ssl = session->ssl_;
+  std::unique_ptr<Stream> stream(new Stream(context, verify));
+  SSL* const ssl = stream->ssl_;
   SSL_set_connect_state(ssl);
-  if (X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), host.c_str()) == 1) return session;
+  if (X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), host.c_str()) == 1) return stream;
   std::string name = host;  // OpenSSL takes a pointer that is not const, and copies the text
   // An empty host name is refused, because it would turn OpenSSL's host name verification off.
   if (name.empty() || SSL_set1_host(ssl, name.c_str()) != 1 ||
       SSL_set_tlsext_host_name(ssl, name.data()) != 1) {
-    session->error_ = fmt::format("'{}' is not a valid hostname", host);
+    stream->error_ = fmt::format("'{}' is not a valid hostname", host);
   }
-  return session;
+  return stream;
 }
 
 // --- the socket, as OpenSSL sees it -----------------------------------------------------------
 
 int Stream::receive(BIO* bio, char* bytes, int size) {
-  Stream& self = session_of(bio);
+  Stream& self = stream_of(bio);
   BIO_clear_retry_flags(bio);
   if (self.receive_budget_ != 0 && !self.is_hello_too_long()) {
     const ssize_t got = ::recv(self.socket_, bytes, static_cast<size_t>(size), MSG_DONTWAIT);
@@ -185,7 +185,7 @@ int Stream::receive(BIO* bio, char* bytes, int size) {
 }
 
 int Stream::bio_write_callback(BIO* bio, const char* bytes, int size) {
-  Stream& self = session_of(bio);
+  Stream& self = stream_of(bio);
   BIO_clear_retry_flags(bio);
   if (self.output_.size() > kOutputBytesMax) {
     self.socket_error_ = ENOBUFS;
@@ -198,14 +198,14 @@ int Stream::bio_write_callback(BIO* bio, const char* bytes, int size) {
 }
 
 long Stream::bio_control_callback(BIO* bio, int command, long, void*) {
-  if (command == BIO_CTRL_EOF) return session_of(bio).socket_eof_ ? 1 : 0;
+  if (command == BIO_CTRL_EOF) return stream_of(bio).socket_eof_ ? 1 : 0;
   return command == BIO_CTRL_FLUSH ? 1 : 0;
 }
 
 void Stream::on_message(int is_sent, int, int type, const void* bytes, size_t size, SSL* ssl,
-                        void* session) {
+                        void* stream) {
   if (is_sent != 0) return;
-  Stream& self = *static_cast<Stream*>(session);
+  Stream& self = *static_cast<Stream*>(stream);
   if (type == SSL3_RT_HEADER) ++self.records_read_;
   if (type != SSL3_RT_HANDSHAKE || size == 0 ||
       *static_cast<const uint8_t*>(bytes) != SSL3_MT_KEY_UPDATE) {

@@ -23,7 +23,7 @@ namespace raftkv::tls {
 // Whether the other side needs a certificate. One that it shows must be valid, except with kNo.
 enum class Verify : uint8_t { kNo, kOptional, kYes };
 
-// Why a session has failed over a certificate.
+// Why a stream has failed over a certificate.
 enum class Rejection : uint8_t {
   kNone,
   kByPeer,     // the other side refuses the certificate of this side, or the lack of one
@@ -64,15 +64,15 @@ class Stream {
   bool has_input() const { return has_input_; }
   // No more bytes will come. Unless failed(), this side may still send.
   bool input_over() const { return input_over_; }
-  // Appends records to output(). False if the session has failed.
+  // Appends records to output(). False if the stream has failed.
   bool encrypt(std::string_view bytes);
   // Appends close_notify to output(), once.
   void end_output();
   std::string& output() { return output_; }
 
-  // The bytes that OpenSSL has allocated for this session; 0 in a program without jemalloc.
+  // The bytes that OpenSSL has allocated for this stream; 0 in a program without jemalloc.
   size_t memory() const { return static_cast<size_t>(std::max<int64_t>(memory_, 0)); }
-  // The part of memory() beyond that of an idle session, as for an incomplete record.
+  // The part of memory() beyond that of an idle stream, as for an incomplete record.
   size_t input_memory() const { return static_cast<size_t>(memory_ - idle_memory_); }
 
   bool failed() const { return !error_.empty(); }
@@ -100,7 +100,7 @@ class Stream {
   static int bio_write_callback(bio_st* bio, const char* bytes, int size);
   static long bio_control_callback(bio_st* bio, int command, long, void*);
   static void on_message(int is_sent, int version, int type, const void* bytes, size_t size,
-                         ssl_st* ssl, void* session);
+                         ssl_st* ssl, void* stream);
   bool is_hello_too_long() const;
   void fail();
 

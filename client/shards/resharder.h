@@ -6,7 +6,7 @@
 
 #include "base/error.h"
 #include "client/admin/reporter.h"
-#include "client/shards/core/migration_attempt.h"
+#include "client/shards/core/move_attempt.h"
 #include "client/shards/mover_loop.h"
 
 namespace raftkv::client {

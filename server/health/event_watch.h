@@ -1,4 +1,4 @@
-// Derives events for the operator by comparing the node's state with its previous state. Loop
+// Derives events for the operator by comparing the node's state with its previous state. Main
 // thread only.
 #pragma once
 

@@ -1,5 +1,5 @@
 // The health monitor. Measures this node once a second, sends its NodeReport to the other members
-// twice a second, and collects theirs. Loop thread only.
+// twice a second, and collects theirs. Main thread only.
 #pragma once
 
 #include <cstdint>

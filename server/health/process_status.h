@@ -70,7 +70,7 @@ struct ProcessStatus {
   bool open_to_network = false;          // no password keeps other machines out
   bool admits_operator = false;          // it has a password for the user `operator`
   PeerError proxy_error{};               // StandalonePort::proxy_error()
-  std::string replica_problem{};         // ChangeFeed::problem()
+  std::string replica_problem{};         // ReplicationFeed::problem()
   std::string reload_error{};            // why the last SIGHUP was refused; empty: it was not
   CpuTimes cpu{};
   std::string log_problem{};  // check_log_output()

@@ -193,10 +193,10 @@ void HttpServer::set_tls(const TlsPortConfig& config) {
                  .clients = std::min(config.clients, tls::Verify::kOptional)};
 }
 
-std::string_view HttpServer::tls_refusal(const tls::Stream* session) const {
+std::string_view HttpServer::tls_refusal(const tls::Stream* tls_stream) const {
   if (client_port_tls_.mode != TlsMode::kRequire) return {};
-  if (session == nullptr) return "This node requires TLS: use https://.\n";
-  if (client_port_tls_.clients != tls::Verify::kYes || session->has_verified_certificate())
+  if (tls_stream == nullptr) return "This node requires TLS: use https://.\n";
+  if (client_port_tls_.clients != tls::Verify::kYes || tls_stream->has_verified_certificate())
     return {};
   return "This node requires a client certificate.\n";
 }

@@ -70,7 +70,7 @@ class HttpServer {
   class Connection;
 
   void accept(int status);
-  std::string_view tls_refusal(const tls::Stream* session) const;
+  std::string_view tls_refusal(const tls::Stream* tls_stream) const;
   void closed(Connection& connection);
   void close_timed_out();
   void handle_closed();

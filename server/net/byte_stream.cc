@@ -96,13 +96,13 @@ class TlsWriter {
   using Piece = ByteStream::Piece;
 
   // libuv calls `on_sent` with `request` when it has sent such records.
-  TlsWriter(tls::Stream& session, uv_stream_t* stream, uv_write_t& request, uv_write_cb on_sent)
-      : session_(session), stream_(stream), request_(request), on_sent_(on_sent) {}
+  TlsWriter(tls::Stream& tls_stream, uv_stream_t* stream, uv_write_t& request, uv_write_cb on_sent)
+      : tls_stream_(tls_stream), stream_(stream), request_(request), on_sent_(on_sent) {}
 
   // Goes on until the socket is full. Returns how many plain bytes are sent completely, or an
   // error.
   int encrypt_and_send(std::span<const Piece> pieces, size_t offset);
-  // Sends the output of the session, unless earlier records still wait. Returns a status.
+  // Sends the output of the TLS stream, unless earlier records still wait. Returns a status.
   int send_records();
   // See ByteStream::write(). If this returns 0, `on_sent` follows.
   int write(std::span<const Piece> pieces);
@@ -121,7 +121,7 @@ class TlsWriter {
   int await_room(std::string_view records);
   int write_rest();
 
-  tls::Stream& session_;
+  tls::Stream& tls_stream_;
   uv_stream_t* const stream_;
   uv_write_t& request_;
   const uv_write_cb on_sent_;
@@ -140,11 +140,11 @@ int TlsWriter::encrypt_and_send(std::span<const Piece> pieces, size_t offset) {
   size_t sent = 0;
   while (!reader.empty() && !waits_for_room_ && sent < kEncryptedAtOnce) {
     // Otherwise the output would be copied each time that it grows by a record.
-    session_.output().reserve(reader.left(tls::Stream::kBatchBytes) + kBatchOverheadBytes);
+    tls_stream_.output().reserve(reader.left(tls::Stream::kBatchBytes) + kBatchOverheadBytes);
     size_t batch = 0;
     while (!reader.empty() && batch < tls::Stream::kBatchBytes) {
       const std::string_view record = reader.next(scratch);
-      if (!session_.encrypt(record)) return UV_EPROTO;
+      if (!tls_stream_.encrypt(record)) return UV_EPROTO;
       batch += record.size();
     }
     if (const int error = send_records(); error != 0) return error;
@@ -158,8 +158,8 @@ int TlsWriter::encrypt_and_send(std::span<const Piece> pieces, size_t offset) {
 }
 
 int TlsWriter::send_records() {
-  if (waits_for_room_ || session_.output().empty()) return 0;
-  std::string records = std::exchange(session_.output(), {});
+  if (waits_for_room_ || tls_stream_.output().empty()) return 0;
+  std::string records = std::exchange(tls_stream_.output(), {});
   const Piece all = ByteStream::piece(records);
   const int taken = uv_try_write(stream_, &all, 1);
   if (taken < 0 && taken != UV_EAGAIN) return taken;
@@ -215,11 +215,11 @@ std::optional<int> TlsWriter::continue_write(size_t plain_bytes, int status) {
 }  // namespace
 
 struct ByteStream::Tls {
-  Tls(std::unique_ptr<tls::Stream> its_session, uv_stream_t* stream, uv_write_t& request,
+  Tls(std::unique_ptr<tls::Stream> opened, uv_stream_t* socket, uv_write_t& request,
       uv_write_cb on_sent)
-      : session(std::move(its_session)), writer(*session, stream, request, on_sent) {}
+      : stream(std::move(opened)), writer(*stream, socket, request, on_sent) {}
 
-  std::unique_ptr<tls::Stream> session;  // null after detach(); then `writer` must not send
+  std::unique_ptr<tls::Stream> stream;  // null after detach(); then `writer` must not send
   TlsWriter writer;
   uv_idle_t next_turn{};  // delivers input that the socket does not have any more
 };
@@ -253,7 +253,7 @@ int ByteStream::attach(OpenSocket& socket) {
   if (error != 0) return error;
   socket.descriptor_ = -1;
   plaintext_count_token_ = std::move(socket.plaintext_count_token_);
-  if (socket.session_ != nullptr) start_tls(std::move(socket.session_));
+  if (socket.tls_stream_ != nullptr) start_tls(std::move(socket.tls_stream_));
   return 0;
 }
 
@@ -269,7 +269,7 @@ void ByteStream::close() {
   if (is_closing()) return;
   RAFTKV_CHECK(!in_space_callback_, "libuv can't close a stream that it is about to read");
   if (tls() != nullptr && !tls_->writer.waits_for_room()) {
-    tls_->session->end_output();
+    tls_->stream->end_output();
     tls_->writer.send_records();
   }
   uv_close(socket_.handle(), [](uv_handle_t* handle) { stream_of(handle).finish_closing(); });
@@ -298,7 +298,7 @@ OpenSocket ByteStream::detach() {
   // libuv can't release a descriptor without closing it, so the new owner gets a duplicate.
   socket.descriptor_ = fcntl(socket_.descriptor(), F_DUPFD_CLOEXEC, 0);
   if (socket.descriptor_ < 0) return socket;
-  if (tls_ != nullptr) socket.session_ = std::move(tls_->session);
+  if (tls_ != nullptr) socket.tls_stream_ = std::move(tls_->stream);
   socket.plaintext_count_token_ = std::move(plaintext_count_token_);
   return socket;
 }
@@ -403,7 +403,7 @@ void ByteStream::end_output() {
 
 void ByteStream::shut_down_output() {
   if (tls() != nullptr) {
-    tls_->session->end_output();
+    tls_->stream->end_output();
     tls_->writer.send_records();
     if (tls_->writer.waits_for_room()) return;  // records_sent() comes back here
   }
@@ -412,19 +412,19 @@ void ByteStream::shut_down_output() {
 
 // --- TLS --------------------------------------------------------------------------------------
 
-void ByteStream::start_tls(std::unique_ptr<tls::Stream> session) {
+void ByteStream::start_tls(std::unique_ptr<tls::Stream> tls_stream) {
   RAFTKV_CHECK(tls_ == nullptr && !reading_, "TLS begins with the first byte");
   plaintext_count_token_.reset();
   const uv_write_cb on_sent = [](uv_write_t* request, int status) {
     stream_of(request->handle).records_sent(status);
   };
-  tls_ = std::make_unique<Tls>(std::move(session), socket_.stream(), write_, on_sent);
+  tls_ = std::make_unique<Tls>(std::move(tls_stream), socket_.stream(), write_, on_sent);
   RAFTKV_CHECK(uv_idle_init(loop(), &tls_->next_turn) == 0, "libuv can't make a handle");
   tls_->next_turn.data = this;
 }
 
 Result<bool> ByteStream::step_handshake() {
-  const auto done = tls_->session->step_handshake(socket_.descriptor());
+  const auto done = tls_->stream->step_handshake(socket_.descriptor());
   const int error = tls_->writer.send_records();
   if (done && error != 0) return std::unexpected(uv_strerror(error));
   if (done && !*done) await_input();
@@ -432,7 +432,7 @@ Result<bool> ByteStream::step_handshake() {
 }
 
 const tls::Stream* ByteStream::tls() const {
-  return tls_ == nullptr ? nullptr : tls_->session.get();
+  return tls_ == nullptr ? nullptr : tls_->stream.get();
 }
 
 std::string ByteStream::error_text(int status) const {
@@ -448,18 +448,18 @@ size_t ByteStream::buffered_output() const {
 }
 
 // Reads and decrypts input, and passes it to the owner. The state is checked again after each
-// callback, which may stop reading, close the stream, or detach its TLS session.
+// callback, which may stop reading, close the stream, or detach its TLS stream.
 void ByteStream::decrypt() {
   for (int reads = 0; reads < kReadsAtOnce && reading_ && !is_closing(); ++reads) {
-    tls::Stream& session = *tls_->session;
-    if (session.input_over()) return end_input(session.failed() ? UV_EPROTO : UV_EOF);
+    tls::Stream& tls_stream = *tls_->stream;
+    if (tls_stream.input_over()) return end_input(tls_stream.failed() ? UV_EPROTO : UV_EOF);
     const std::span<char> space = owner_.space();
     if (space.empty() || !reading_) break;
-    const size_t bytes = session.read(socket_.descriptor(), space);
+    const size_t bytes = tls_stream.read(socket_.descriptor(), space);
     // Reading may have produced a TLS alert to send. A send error is ignored: the next read reports
     // it.
     tls_->writer.send_records();
-    const bool more = bytes == space.size() || session.input_over();
+    const bool more = bytes == space.size() || tls_stream.input_over();
     if (bytes != 0) owner_.on_received(bytes);
     if (!more) break;
   }

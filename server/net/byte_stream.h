@@ -37,7 +37,7 @@ class OpenSocket {
   OpenSocket(OpenSocket&& other) noexcept { *this = std::move(other); }
   OpenSocket& operator=(OpenSocket&& other) noexcept {
     std::swap(descriptor_, other.descriptor_);
-    std::swap(session_, other.session_);
+    std::swap(tls_stream_, other.tls_stream_);
     std::swap(plaintext_count_token_, other.plaintext_count_token_);
     return *this;
   }
@@ -51,7 +51,7 @@ class OpenSocket {
   friend class ListeningSocket;
 
   int descriptor_ = -1;  // -1: no socket, or the process had no descriptor left for it
-  std::unique_ptr<tls::Stream> session_;
+  std::unique_ptr<tls::Stream> tls_stream_;
   std::shared_ptr<const void> plaintext_count_token_;  // see TlsPolicy
 };
 
@@ -109,7 +109,7 @@ class ByteStream final : public DuplexStream {
 
   // --- the handshake of TLS, before any other input or output. A ListeningSocket has made it
   // already for the connections that it offers.
-  void start_tls(std::unique_ptr<tls::Stream> session);
+  void start_tls(std::unique_ptr<tls::Stream> tls_stream);
   // Performs one step of the handshake. False: call it again after Owner::on_input_waiting().
   Result<bool> step_handshake();
   // Owner::on_input_waiting() follows once, when the socket is readable. Nothing is read.

@@ -3,7 +3,7 @@
 //
 // All connections read into one shared buffer. Only input that can't be executed yet (the beginning
 // of a request, or commands that must wait) is copied into the connection's own buffer, so an idle
-// connection needs none. Loop thread only.
+// connection needs none. Main thread only.
 #pragma once
 
 #include <algorithm>

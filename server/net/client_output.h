@@ -1,5 +1,5 @@
 // The output of one client connection: sends the replies of its sink, applies the limits for
-// replies that the client has not read, and keeps the statistics of both. Loop thread only.
+// replies that the client has not read, and keeps the statistics of both. Main thread only.
 #pragma once
 
 #include <cstddef>

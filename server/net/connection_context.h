@@ -1,4 +1,4 @@
-// The state and the limits that all client connections of one listener share. Loop thread only.
+// The state and the limits that all client connections of one listener share. Main thread only.
 #pragma once
 
 #include <uv.h>

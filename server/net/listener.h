@@ -1,6 +1,6 @@
 // The listener for clients: accepts connections, reads requests, hands them to sessions, and writes
 // replies, once a turn. Limits: number of clients, bytes buffered in each direction, commands
-// outstanding. Loop thread only.
+// outstanding. Main thread only.
 #pragma once
 
 #include <uv.h>

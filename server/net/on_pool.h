@@ -11,8 +11,8 @@
 
 namespace raftkv::server {
 
-// Runs `work` on the pool, then `after` in the loop's thread. Both are kept, with all they hold,
-// until `after` has run; neither may touch an object that could be destroyed earlier.
+// Runs `work` on the pool, then `after` on the thread that runs `loop`. Both are kept, with all
+// they hold, until `after` has run; neither may touch an object that could be destroyed earlier.
 inline void on_pool(uv_loop_t* loop, std::function<void()> work, std::function<void()> after) {
   struct Request {
     uv_work_t work{};

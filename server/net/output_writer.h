@@ -1,6 +1,6 @@
 // The sending side of a client connection. It writes replies at once, and keeps the rest if the
 // socket has no more room. Replies are not copied, and long strings are released as soon as they
-// are sent. Loop thread only.
+// are sent. Main thread only.
 #pragma once
 
 #include <cstddef>

@@ -1,6 +1,7 @@
 // Copies bytes from one stream to another, in one direction, without looking at them. Bytes that
 // the receiver does not take at once are kept, and nothing is read until it has taken them. So at
-// most one buffer waits here, and a slow receiver applies back-pressure. Loop thread only.
+// most one buffer waits here, and a slow receiver applies back-pressure. Confined to its event
+// loop.
 #pragma once
 
 #include <cstddef>

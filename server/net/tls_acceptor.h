@@ -4,7 +4,7 @@
 // A handshake takes about a millisecond of processor time, and after a failover thousands of
 // clients come at once. So they wait in a FIFO queue, which gets a part of each turn of the loop.
 // A connection takes memory only once its handshake has begun, so only a few may have begun.
-// Loop thread only.
+// Main thread only.
 #pragma once
 
 #include <uv.h>

@@ -21,7 +21,7 @@ struct TlsPortConfig {
   tls::Verify clients = tls::Verify::kNo;
 };
 
-// Loop thread only. It must outlive its ports.
+// Main thread only. It must outlive its ports.
 struct TlsPolicy {
   TlsPortConfig config{};
   std::string_view plain_refusal{};  // the reply to plain text while TLS is required

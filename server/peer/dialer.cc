@@ -70,12 +70,12 @@ class Dialer::Attempt final : public FrameStream::Owner {
     since_ms_ = uv_now(dialer_.loop_);
     stream_ = std::make_unique<FrameStream>(
         dialer_.loop_, *this, kHandshakeBytesMax + (is_join_request() ? kJoinRequestBytesMax : 0));
-    stream_->connect(with_port(address, request_.port), new_session());
+    stream_->connect(with_port(address, request_.port), new_tls_stream());
   }
 
-  // Returns a TLS session, or null to dial in plain text. The certificate is not verified, as the
+  // Returns a TLS stream, or null to dial in plain text. The certificate is not verified, as the
   // peer handshake authenticates. The SNI name tells packet captures and test proxies who dials.
-  std::unique_ptr<tls::Stream> new_session() const {
+  std::unique_ptr<tls::Stream> new_tls_stream() const {
     const PeerOptions& options = dialer_.options_;
     if (options.tls < PeerTls::kPrefer) return nullptr;
     return tls::Stream::connect(options.tls_context,

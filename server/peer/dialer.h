@@ -1,6 +1,6 @@
 // Opens all connections to the peer ports of other nodes: for messages, snapshots and clients. It
 // resolves the name, connects, runs the handshake (handshake.h), and checks who has answered.
-// Callers decide when to try again. Loop thread only.
+// Callers decide when to try again. Confined to its event loop.
 #pragma once
 
 #include <uv.h>

@@ -22,16 +22,17 @@ FrameStream::FrameStream(uv_loop_t* loop, Owner& owner, size_t payload_bytes_max
       reader_(payload_bytes_max),
       received_ms_(uv_now(loop)) {}
 
-void FrameStream::connect(const sockaddr_storage& address, std::unique_ptr<tls::Stream> session) {
-  session_ = std::move(session);
+void FrameStream::connect(const sockaddr_storage& address,
+                          std::unique_ptr<tls::Stream> tls_stream) {
+  tls_stream_ = std::move(tls_stream);
   const int error = stream_.connect(address);
   if (error != 0) fail(error);
 }
 
 void FrameStream::on_connected(int status) {
   if (status != 0) return fail(status);
-  if (session_ != nullptr) {
-    stream_.start_tls(std::move(session_));
+  if (tls_stream_ != nullptr) {
+    stream_.start_tls(std::move(tls_stream_));
     return on_input_waiting();
   }
   start_reading();

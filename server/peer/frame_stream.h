@@ -1,4 +1,4 @@
-// One TCP connection that carries frames, dialled or accepted. Loop thread only.
+// One TCP connection that carries frames, dialled or accepted. Confined to its event loop.
 //
 // However the connection ends, the loop calls Owner::on_closed() exactly once. The stream may be
 // destroyed only then.
@@ -43,8 +43,8 @@ class FrameStream final : private ByteStream::Owner {
   FrameStream& operator=(const FrameStream&) = delete;
 
   // Begins to connect; a failure, also an immediate one, is reported by on_closed().
-  // With a `session`, Owner::on_connected() comes after the handshake of TLS.
-  void connect(const sockaddr_storage& address, std::unique_ptr<tls::Stream> session = nullptr);
+  // With a `tls_stream`, Owner::on_connected() comes after the handshake of TLS.
+  void connect(const sockaddr_storage& address, std::unique_ptr<tls::Stream> tls_stream = nullptr);
   // Takes the next connection of `listener` and begins to read. on_closed() reports a failure.
   void accept(ListeningSocket& listener);
   // The same for a connection that another stream has handed over.
@@ -126,7 +126,7 @@ class FrameStream final : private ByteStream::Owner {
   uv_loop_t* loop_;
   Owner* owner_;
   ByteStream stream_;
-  std::unique_ptr<tls::Stream> session_;  // until TCP is connected
+  std::unique_ptr<tls::Stream> tls_stream_;  // until TCP is connected
   FrameReader reader_;
   // Frames queued for flush(). Small frames share a string, so that the write needs few iovecs.
   std::vector<std::string> pending_;

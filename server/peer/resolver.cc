@@ -28,7 +28,8 @@ struct Resolver::Lookup {
     result = std::move(found);
     uv_async_send(&wake);
   }
-  // Loop thread. After this, the other thread touches neither the handle nor the result.
+  // Called on the event loop. After this, the other thread touches neither the handle nor the
+  // result.
   void close() {
     const std::lock_guard lock(mutex);
     closed = true;

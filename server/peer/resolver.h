@@ -1,5 +1,5 @@
 // Looks up the names of peers, and remembers the last answer for each. A lookup belongs to no
-// connection attempt. So however slow it is, its answer is used. Loop thread only.
+// connection attempt. So however slow it is, its answer is used. Confined to its event loop.
 //
 // Each lookup has a thread of its own, because getaddrinfo() can't be interrupted. On libuv's pool
 // a silent name server would delay other names, disk work, and the end of the process.

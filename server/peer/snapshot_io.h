@@ -1,5 +1,5 @@
 // What the snapshot channel needs from its host: the source of a snapshot's bytes, their
-// destination, and the limits. All calls happen in the loop's thread. An implementation must access
+// destination, and the limits. All calls happen on the event loop. An implementation must access
 // the disk in another thread (server/peer/snapshot/snapshot_files.h uses libuv's thread pool).
 #pragma once
 

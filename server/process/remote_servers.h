@@ -1,4 +1,4 @@
-// Makes the connections of MIGRATE. Loop thread only.
+// Makes the connections of MIGRATE. Main thread only.
 #pragma once
 
 #include <uv.h>

@@ -1,6 +1,6 @@
 // One end of the connection over which a node proxies all its clients to the leader. The node has
 // opened it to the leader's peer port, where nodes authenticate each other
-// (server/peer/handshake.h). Each frame has one batch of a Multiplexer. Loop thread only.
+// (server/peer/handshake.h). Each frame has one batch of a Multiplexer. Main thread only.
 #pragma once
 
 #include <uv.h>

@@ -31,10 +31,10 @@ constexpr uint64_t kSilentLinkMs = 3000;
 // Dials fail for a moment at each change of leaders. Failures that last this long are reported.
 constexpr uint64_t kFailingMs = 1000;
 
-ClientChannel channel_of(const tls::Stream* session) {
-  if (session == nullptr) return ClientChannel::kPlain;
-  return session->has_verified_certificate() ? ClientChannel::kTrusted
-                                             : ClientChannel::kAnonymousTls;
+ClientChannel channel_of(const tls::Stream* tls_stream) {
+  if (tls_stream == nullptr) return ClientChannel::kPlain;
+  return tls_stream->has_verified_certificate() ? ClientChannel::kTrusted
+                                                : ClientChannel::kAnonymousTls;
 }
 
 ClientSource describe_client(const ByteStream& client) {

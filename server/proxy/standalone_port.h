@@ -18,7 +18,7 @@
 // reported before a client hits it, and is cleared even if a load balancer has stopped sending
 // clients.
 //
-// Each node serves proxied clients, even if it has no standalone port itself. Loop thread only.
+// Each node serves proxied clients, even if it has no standalone port itself. Main thread only.
 #pragma once
 
 #include <uv.h>

@@ -3,7 +3,7 @@
 // asks for (replica_ports.h). So the simulator runs the same code as the server.
 //
 // This class owns the parts, and runs them in order (turn.cc). A turn is any number of inputs and
-// commands of sessions, then one end_turn(). Single-threaded: the loop's thread.
+// commands of sessions, then one end_turn(). Main thread only.
 #pragma once
 
 #include <algorithm>
@@ -107,7 +107,7 @@ class Replica {
   const WriteBatches& batches() const { return batches_; }
   PubSub& pub_sub() { return pub_sub_; }
   KeyObservers& observers() { return observers_; }
-  ChangeFeed& feed() { return feed_; }
+  ReplicationFeed& feed() { return feed_; }
   Executor& executor() { return executor_; }
   const Executor& executor() const { return executor_; }
   DigestChecks& digests() { return digests_; }
@@ -171,7 +171,7 @@ class Replica {
   WriteBatches batches_;
   PubSub pub_sub_;
   KeyObservers observers_;
-  ChangeFeed feed_;
+  ReplicationFeed feed_;
   Executor executor_;
   DigestChecks digests_;
   PoisonRecovery poison_recovery_;

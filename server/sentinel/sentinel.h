@@ -5,7 +5,7 @@
 // Some client libraries redial an address forever once they have got it. So a follower names the
 // leader only if the leader has answered a probe that was sent after the client had asked. While no
 // leader can be reached, a node names its own standalone port, where connections wait for the next
-// one. If that lasts, the master counts as down, and clients ask another Sentinel. Loop thread
+// one. If that lasts, the master counts as down, and clients ask another Sentinel. Main thread
 // only.
 #pragma once
 

@@ -1,4 +1,4 @@
-// One client of the Sentinel port. It needs neither the dataset nor the log. Loop thread only.
+// One client of the Sentinel port. It needs neither the dataset nor the log. Main thread only.
 #pragma once
 
 #include <cstdint>

@@ -429,7 +429,8 @@ std::optional<std::string> AdminWait::transfer_outcome(Replica& replica) {
 
 namespace {
 
-// Waits until the writes in flight are committed, and so have their offsets in the change feed.
+// Waits until the writes in flight are committed, and so have their offsets in the replication
+// feed.
 class HandoffPause final : public PendingOperation {
  public:
   explicit HandoffPause(uint64_t until_us) : until_us_(until_us) {}

@@ -1,6 +1,6 @@
 // Admission control: decides whether a command may run now. The checks have nearly Redis's order:
 // name and arity, authentication, MULTI, ACL, arguments, BUSY (here before MOVED), slot,
-// leadership, memory, disk space, LOADING, and size. Loop thread only.
+// leadership, memory, disk space, LOADING, and size. Main thread only.
 //
 // The session itself checks what only delays a command: a full queue, or replies that the client
 // has not read.

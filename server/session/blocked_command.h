@@ -1,6 +1,6 @@
 // BLPOP, XREAD with BLOCK and their relatives, after they have found nothing. Their handlers never
 // wait. So a blocked command is simply run again, as an item of its own, right after a write has
-// made one of its keys ready. Loop thread only.
+// made one of its keys ready. Main thread only.
 #pragma once
 
 #include <cstdint>

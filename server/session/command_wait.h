@@ -1,6 +1,6 @@
 // Why the next command of a connection can't run yet. The command stays in the connection's input.
 // When the reason has cleared, the connection gets SessionOwner::may_resume(), and passes the
-// command to its session again. Loop thread only.
+// command to its session again. Main thread only.
 #pragma once
 
 #include <cstddef>

@@ -1,5 +1,5 @@
 // The commands of one session that need data: when they may run, on which data, and what becomes of
-// their replies. Loop thread only.
+// their replies. Main thread only.
 #pragma once
 
 #include <cstddef>

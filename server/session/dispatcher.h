@@ -1,5 +1,5 @@
 // Takes the requests of one session. Each is admitted, and then refused, delayed, queued in a
-// transaction, or run according to its kind of handler. Loop thread only.
+// transaction, or run according to its kind of handler. Main thread only.
 #pragma once
 
 #include <memory>

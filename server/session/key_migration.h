@@ -4,7 +4,7 @@
 //   2. The target gets them with RESTORE.
 //   3. Another item deletes the keys that the target has acknowledged, unless they have changed.
 //
-// The log gets only the DEL. So at any moment a key is here, on the target, or in both places. Loop
+// The log gets only the DEL. So at any moment a key is here, on the target, or in both places. Main
 // thread only.
 #pragma once
 

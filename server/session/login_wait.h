@@ -1,5 +1,5 @@
 // A change of the topology waits until shard 1 has confirmed the client's login. A shard that is
-// behind may have accepted a revoked password. Loop thread only.
+// behind may have accepted a revoked password. Main thread only.
 #pragma once
 
 #include <cstdint>

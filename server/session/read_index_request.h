@@ -1,6 +1,6 @@
 // The round of ReadIndex (thesis 6.4) that a connection has requested, so that it may read
 // committed data. A round also counts for the later commands that had arrived by then, so a
-// pipeline needs only one. Loop thread only.
+// pipeline needs only one. Main thread only.
 #pragma once
 
 #include <cstdint>

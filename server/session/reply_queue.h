@@ -1,6 +1,6 @@
 // The output of one connection, in order. A reply or push whose gate is closed waits here, and so
 // does everything after it. If the leader rolls back its writes, this class replaces the replies
-// that showed them. Loop thread only.
+// that showed them. Main thread only.
 #pragma once
 
 #include <cstddef>

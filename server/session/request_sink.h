@@ -1,6 +1,6 @@
 // The interface between a client connection and the session that executes its requests. The
 // connection knows only this interface, not the replica, so tests can use a simple sink of their
-// own. Loop thread only.
+// own. Main thread only.
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
 // The replica's side of one client connection. It knows no socket: the connection (server/net) or
-// the simulated client owns the bytes. Loop thread only.
+// the simulated client owns the bytes. Main thread only.
 //
 // Session owns the parts that execute the client's commands, and represents them to the connection
 // and to the senders of messages. Each part uses only those above it:

@@ -1,5 +1,5 @@
 // What all parts of one session share, and the steps with which each command begins and ends. It
-// knows none of these parts (see session.h). Loop thread only.
+// knows none of these parts (see session.h). Main thread only.
 #pragma once
 
 #include <cstdint>

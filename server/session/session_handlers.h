@@ -1,5 +1,5 @@
 // The handlers of the commands that need their session: WAIT, SAVE, SYNC, MIGRATE, PUBLISH, DEBUG
-// and changes of the cluster. Those of transactions are passed on to Transaction. Loop thread only.
+// and changes of the cluster. Those of transactions are passed on to Transaction. Main thread only.
 #pragma once
 
 #include <cstddef>

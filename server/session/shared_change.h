@@ -1,5 +1,5 @@
 // The two ends of a command that one node forwards to another
-// (server/replica/shard/shared_changes.h). Loop thread only.
+// (server/replica/shard/shared_changes.h). Main thread only.
 #pragma once
 
 #include <cstdint>

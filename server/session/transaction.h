@@ -1,5 +1,5 @@
 // MULTI, EXEC, DISCARD, WATCH and UNWATCH of one session (docs/internals/write-path.md,
-// "Transactions"). Loop thread only.
+// "Transactions"). Main thread only.
 #pragma once
 
 #include <memory>

@@ -24,7 +24,7 @@ struct CommandStats {
   }
 };
 
-// Counters of the process since start or CONFIG RESETSTAT. Loop thread only.
+// Counters of the process since start or CONFIG RESETSTAT. Main thread only.
 struct Stats {
   uint64_t connections_received = 0;
   uint64_t connections_rejected = 0;

@@ -1,5 +1,5 @@
 // What a mover reads from the source of a migration: the keys of some slots, and then their writes.
-// The writes come from the real change feed. The keys are copied from the committed dataset,
+// The writes come from the real replication feed. The keys are copied from the committed dataset,
 // because the transfer of a snapshot needs a thread.
 #pragma once
 
@@ -115,7 +115,7 @@ class SlotFeed {
       commands_ += fmt::format("${}\r\n{}\r\n", word.size(), word);
   }
 
-  server::ChangeFeed& feed_;
+  server::ReplicationFeed& feed_;
   const SlotSet slots_;
   uint64_t offset_;
   server::ClientState client_;

@@ -13,7 +13,7 @@ namespace {
 using std::chrono::milliseconds;
 
 // Each attempt costs a snapshot of the source.
-constexpr int kMigrationAttemptsMax = 10;
+constexpr int kMoveAttemptsMax = 10;
 // A node that refuses the login does so at once.
 constexpr milliseconds kReadBackoff{500};
 constexpr uint64_t kGiveWayMsMax = 500;
@@ -182,7 +182,7 @@ Result<MoverAction> Mover::clean_up(const MoverObservation& seen) {
 }
 
 bool Mover::gives_up() const {
-  return attempt_->is_hopeless() || attempts_ == kMigrationAttemptsMax;
+  return attempt_->is_hopeless() || attempts_ == kMoveAttemptsMax;
 }
 
 MoverAction Mover::begin_again(milliseconds now, milliseconds delay) {

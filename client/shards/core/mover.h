@@ -9,7 +9,7 @@
 #include "base/error.h"
 #include "base/split_mix.h"
 #include "client/shards/core/import_abort.h"
-#include "client/shards/core/migration_attempt.h"
+#include "client/shards/core/move_attempt.h"
 
 namespace raftkv::client {
 
@@ -90,8 +90,8 @@ class Mover {
   int attempts_ = 0;            // that have begun
   MoveOutcome outcome_;
   std::optional<ImportAbort> abort_;
-  std::optional<MigrationAttempt> attempt_;  // the latest
-  Error failure_;                            // of that attempt
+  std::optional<MoveAttempt> attempt_;  // the latest
+  Error failure_;                       // of that attempt
 };
 
 }  // namespace raftkv::client

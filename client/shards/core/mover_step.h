@@ -1,4 +1,4 @@
-// What the state machines of a slot move (Mover, MigrationAttempt, ImportAbort) exchange with the
+// What the state machines of a slot move (Mover, MoveAttempt, ImportAbort) exchange with the
 // loop that drives them. They have no clock, socket or thread. Each has one function, next(): it
 // gets what the loop has observed, and returns the loop's next action. An error or kDone ends the
 // machine. The loops are client/shards/mover_loop.h and the simulator.

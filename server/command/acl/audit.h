@@ -1,4 +1,4 @@
-// The audit trail: events that say who has changed what, and who has failed to log in. Loop thread
+// The audit trail: events that say who has changed what, and who has failed to log in. Main thread
 // only.
 #pragma once
 

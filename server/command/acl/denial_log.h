@@ -1,4 +1,4 @@
-// ACL LOG: the latest logins and commands that this node has denied. Loop thread only.
+// ACL LOG: the latest logins and commands that this node has denied. Main thread only.
 #pragma once
 
 #include <cstddef>

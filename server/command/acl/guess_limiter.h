@@ -1,6 +1,6 @@
 // Finds the addresses that guess passwords (a token bucket). An address may try kBurst wrong
 // passwords at once, and then one in each kIntervalUs. Repeating a wrong password does not count,
-// because clients with an outdated one do that. Loop thread only.
+// because clients with an outdated one do that. Main thread only.
 #pragma once
 
 #include <array>

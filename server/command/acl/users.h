@@ -1,5 +1,5 @@
 // The ACL users as replicated state. A leader executes a change before it is committed, so this
-// class keeps the executed and the committed users apart. Loop thread only.
+// class keeps the executed and the committed users apart. Main thread only.
 #pragma once
 
 #include <cstdint>

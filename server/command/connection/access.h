@@ -1,5 +1,5 @@
 // Authenticates the clients of a node, and authorizes their calls (docs/internals/network.md,
-// "Users"). Loop thread only.
+// "Users"). Main thread only.
 #pragma once
 
 #include <cstdint>

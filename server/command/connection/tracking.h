@@ -3,7 +3,7 @@
 // A node remembers what its own clients have read from it, and notifies them when it applies a
 // change.
 // So this state is not replicated, and a client that reads from a follower gets its messages from
-// that follower. Keys with the same name in different databases count as one key, as in Redis. Loop
+// that follower. Keys with the same name in different databases count as one key, as in Redis. Main
 // thread only.
 #pragma once
 

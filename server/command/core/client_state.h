@@ -1,5 +1,5 @@
 // What a node knows about one client connection, as CLIENT shows and changes it. Plain data, owned
-// by the session. Loop thread only.
+// by the session. Main thread only.
 #pragma once
 
 #include <cstdint>

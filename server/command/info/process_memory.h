@@ -23,7 +23,7 @@ uint64_t resident_bytes();
 const char* allocator_name();
 // The allocator's own report, empty if it has none.
 std::string allocator_report();
-// Returns free pages to the system. This takes about 100 ms per gigabyte, so the loop's thread must
+// Returns free pages to the system. This takes about 100 ms per gigabyte, so the main thread must
 // not call it.
 void release_free_memory();
 

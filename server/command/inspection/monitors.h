@@ -1,5 +1,5 @@
 // MONITOR: connections that get a line for each command that this node runs for a client, in
-// Redis's format. Loop thread only.
+// Redis's format. Main thread only.
 #pragma once
 
 #include <cstdint>

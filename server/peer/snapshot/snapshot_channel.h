@@ -1,6 +1,6 @@
 // Decides when this node sends and receives snapshots. Outgoing transfers wait in a queue; there is
-// one incoming transfer at a time. Owned by the transport, which accepts the connections. Loop
-// thread only.
+// one incoming transfer at a time. Owned by the transport, which accepts the connections. Confined
+// to its event loop.
 #pragma once
 
 #include <uv.h>

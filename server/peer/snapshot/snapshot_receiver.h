@@ -1,5 +1,5 @@
 // The acceptor's side of a snapshot's connection. It takes the offer, writes the chunks to a sink,
-// and reports the result. At most one window of bytes is in memory. Loop thread only.
+// and reports the result. At most one window of bytes is in memory. Confined to its event loop.
 #pragma once
 
 #include <cstdint>

@@ -1,6 +1,6 @@
 // Sends one snapshot to one member. It dials, makes the offer, and sends the chunks within the
 // receiver's window and this node's rate limit. Then it waits for the receiver's result. If the
-// connection is lost, it dials again and resumes. Loop thread only.
+// connection is lost, it dials again and resumes. Confined to its event loop.
 #pragma once
 
 #include <uv.h>

@@ -1,6 +1,6 @@
 // A connection that was accepted at the peer port: a member's outgoing link, a snapshot that a
-// member sends, the clients that a member proxies, or an unauthenticated connection. Loop thread
-// only.
+// member sends, the clients that a member proxies, or an unauthenticated connection. Confined to
+// its event loop.
 #pragma once
 
 #include <uv.h>

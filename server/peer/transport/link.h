@@ -1,5 +1,5 @@
 // The outgoing connection to one member: dials, sends, measures the round trip, and
-// dials again when it is lost. Loop thread only.
+// dials again when it is lost. Confined to its event loop.
 #pragma once
 
 #include <uv.h>

@@ -10,7 +10,7 @@
 // Snapshots travel on connections of their own, rate-limited, so that no message waits for them.
 //
 // Delivery is best effort and in order on one connection: what can't be sent (no connection, queue
-// full) is dropped, because Raft retransmits it. Loop thread only.
+// full) is dropped, because Raft retransmits it. Confined to its event loop.
 #pragma once
 
 #include <uv.h>
@@ -48,7 +48,7 @@ struct PeerLinkStatus {
 
 class PeerTransport {
  public:
-  // `on_message` is called from socket reads, in the loop's thread.
+  // `on_message` is called from socket reads, on the event loop.
   PeerTransport(uv_loop_t* loop, PeerOptions options,
                 std::function<void(raft::Message)> on_message);
   // The transport may be destroyed only before start(), after a failed start(), or once stop() has

@@ -7,7 +7,7 @@
 // replay finds the flush again. Simply not compacting the log would need no copy, but the log would
 // grow with all later writes. If the disk has no room for the copy, the snapshot fails.
 //
-// Loop thread only. The disk is written on the thread pool.
+// Main thread only. The disk is written on the thread pool.
 #pragma once
 
 #include <uv.h>

@@ -1,5 +1,5 @@
 // Serves committed entries to backup clients, and holds back log compaction for them as for a
-// lagging follower. Like snapshot_reads.h, it reads in the loop's thread, a limited amount at a
+// lagging follower. Like snapshot_reads.h, it reads in the main thread, a limited amount at a
 // time. Single-threaded.
 #pragma once
 

@@ -1,6 +1,6 @@
 // Applies committed entries in log order. An entry that this node has executed as the leader only
 // releases its replies (gates.h). Any other is replayed: atomically, without replies and without a
-// memory ceiling. Loop thread only.
+// memory ceiling. Main thread only.
 #pragma once
 
 #include <deque>

@@ -1,5 +1,5 @@
 // Reads the commands of a payload ahead, and prefetches the memory of their keys, several at a
-// time. In a large dataset each lookup is a cache miss, but the misses of a group overlap. Loop
+// time. In a large dataset each lookup is a cache miss, but the misses of a group overlap. Main
 // thread only.
 #pragma once
 

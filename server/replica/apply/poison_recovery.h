@@ -1,5 +1,5 @@
 // Drives the poison vote (poison_vote.h), whether this node or another member was started with
-// --skip_command. Loop thread only.
+// --skip_command. Main thread only.
 #pragma once
 
 #include "server/replica/core/consensus.h"

@@ -1,5 +1,5 @@
 // Bounds how far the replay falls behind the commits, and so the time of a failover. A follower
-// acknowledges an entry when it has synced it, so a slow replay would not slow the leader. Loop
+// acknowledges an entry when it has synced it, so a slow replay would not slow the leader. Main
 // thread only.
 //
 // A node is behind while an entry has been committed for more than

@@ -1,6 +1,6 @@
 // Keeps the log's clock in step with the wall clocks of a quorum (docs/internals/consensus.md,
 // "Time"). Followers report their wall clocks. The leader starts the log's clock after all nodes
-// were down, steers it, and resets it after a large step or when an operator asks. Loop thread
+// were down, steers it, and resets it after a large step or when an operator asks. Main thread
 // only.
 #pragma once
 

@@ -1,6 +1,6 @@
 // The time budget for background work, such as the scan for a snapshot or a digest: a tenth of the
 // loop's time under load, and all idle time. The share is small because a write needs several turns
-// before it is answered, and waits for one slice in each. Loop thread only.
+// before it is answered, and waits for one slice in each. Main thread only.
 #pragma once
 
 #include <algorithm>

@@ -1,5 +1,5 @@
 // A connection to a server outside of the cluster, for MIGRATE. Destroying it closes the
-// connection. Loop thread only.
+// connection. Main thread only.
 #pragma once
 
 #include <cstddef>

@@ -1,4 +1,4 @@
-// Tracks whether the dataset is usable, and loads, installs and takes its snapshots. Loop thread
+// Tracks whether the dataset is usable, and loads, installs and takes its snapshots. Main thread
 // only.
 //
 // A dataset is not usable while its snapshot is being loaded, while the node waits before a poison

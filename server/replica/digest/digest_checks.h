@@ -1,7 +1,7 @@
 // The background check that all replicas have equal data. From time to time the leader proposes a
 // check. Each replica computes the digest of its dataset at that entry, and reports it. The digest
 // that a majority of the voters has enters the log as the verdict. A replica with another digest
-// stops serving, and is repaired by the others. Loop thread only.
+// stops serving, and is repaired by the others. Main thread only.
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// Writes as the commands that a stock Redis gets from its master. Loop thread only.
+// Writes as the commands that a stock Redis gets from its master. Main thread only.
 #pragma once
 
 #include <cstddef>

@@ -3,7 +3,7 @@
 //
 // By default a write is sent as the new values of the keys in its key events. That is right for any
 // command, also a future one. A table names the cheaper forms of commands that change a small part
-// of a value. Loop thread only.
+// of a value. Main thread only.
 #pragma once
 
 #include <cstdint>

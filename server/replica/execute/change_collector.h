@@ -1,5 +1,5 @@
 // Collects what the running item means for each change stream, from the key events of its writes,
-// and notices if the item tampers with such a stream. Only a leader uses it. Loop thread only.
+// and notices if the item tampers with such a stream. Only a leader uses it. Main thread only.
 #pragma once
 
 #include <cstddef>

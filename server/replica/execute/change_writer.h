@@ -1,5 +1,5 @@
 // Appends the events of an item to one change stream, and keeps the stream within its limit. The
-// log gets ordinary XADD and XTRIM commands, so a replay needs no rules. Loop thread only.
+// log gets ordinary XADD and XTRIM commands, so a replay needs no rules. Main thread only.
 #pragma once
 
 #include <cstddef>

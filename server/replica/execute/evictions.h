@@ -1,5 +1,5 @@
 // Keeps the data within `maxmemory`. The leader evicts keys after a write has shown how much room
-// it needs, and the log deletes the same keys on all nodes (RAFT.EVICT). Loop thread only.
+// it needs, and the log deletes the same keys on all nodes (RAFT.EVICT). Main thread only.
 #pragma once
 
 #include <cstddef>

@@ -31,7 +31,8 @@ size_t count_ttls(const data::Databases& databases) {
 Executor::Executor(Consensus& consensus, StateMachine& state, MemoryBudget& memory,
                    const DatasetLifecycle& dataset, Leadership& leadership, Gates& gates,
                    ReadBarrier& barrier, WriteBatches& batches, KeyObservers& observers,
-                   PubSub& pub_sub, Monitors& monitors, ChangeFeed& feed, const ClientPause& pause)
+                   PubSub& pub_sub, Monitors& monitors, ReplicationFeed& feed,
+                   const ClientPause& pause)
     : consensus_(consensus),
       state_(state),
       memory_(memory),

@@ -2,7 +2,7 @@
 //
 // A leader runs each item once, on a state that has all its earlier writes, committed or not. What
 // an item has changed joins the open batch, and its output waits behind a gate for the commit. If
-// the leader is deposed, the undo log rolls the state back to the last committed entry. Loop thread
+// the leader is deposed, the undo log rolls the state back to the last committed entry. Main thread
 // only.
 #pragma once
 
@@ -16,7 +16,7 @@
 #include "server/replica/execute/item.h"
 #include "server/replica/execute/script_runner.h"
 #include "server/replica/execute/slot_cleaner.h"
-#include "server/replica/feed/change_feed.h"
+#include "server/replica/feed/replication_feed.h"
 #include "server/replica/format/digest_codec.h"
 #include "server/replica/group/leadership.h"
 #include "server/replica/write/read_barrier.h"
@@ -38,7 +38,7 @@ class Executor {
   Executor(Consensus& consensus, StateMachine& state, MemoryBudget& memory,
            const DatasetLifecycle& dataset, Leadership& leadership, Gates& gates,
            ReadBarrier& barrier, WriteBatches& batches, KeyObservers& observers, PubSub& pub_sub,
-           Monitors& monitors, ChangeFeed& feed, const ClientPause& pause);
+           Monitors& monitors, ReplicationFeed& feed, const ClientPause& pause);
 
   // --- whether an item may run now; if not, its command waits unexecuted
 
@@ -153,7 +153,7 @@ class Executor {
   ReadBarrier& barrier_;
   WriteBatches& batches_;
   KeyObservers& observers_;
-  ChangeFeed& feed_;
+  ReplicationFeed& feed_;
   const ClientPause& pause_;
   Item item_;
   Evictions evictions_;

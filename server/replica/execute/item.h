@@ -1,6 +1,6 @@
 // One atomic step of execution: a command, a transaction or a script. An item takes effect as a
 // whole, or it is undone and leaves no event and no message. It collects its reply, and the records
-// for the log: the commands that have changed something. Loop thread only.
+// for the log: the commands that have changed something. Main thread only.
 #pragma once
 
 #include <algorithm>
@@ -20,7 +20,7 @@
 #include "server/command/core/session_commands.h"
 #include "server/replica/core/consensus.h"
 #include "server/replica/execute/change_collector.h"
-#include "server/replica/feed/change_feed.h"
+#include "server/replica/feed/replication_feed.h"
 #include "server/replica/format/payload.h"
 #include "server/replica/memory/memory_budget.h"
 #include "server/replica/observers/key_observers.h"
@@ -63,7 +63,7 @@ struct View {
 class Item {
  public:
   Item(const Consensus& consensus, StateMachine& state, const MemoryBudget& memory,
-       KeyObservers& observers, PubSub& pub_sub, const Gates& gates, ChangeFeed& feed)
+       KeyObservers& observers, PubSub& pub_sub, const Gates& gates, ReplicationFeed& feed)
       : consensus_(consensus),
         state_(state),
         memory_(memory),
@@ -221,7 +221,7 @@ class Item {
   KeyObservers& observers_;
   PubSub& pub_sub_;
   const Gates& gates_;
-  const ChangeFeed& feed_;
+  const ReplicationFeed& feed_;
   WriteRecorder& recorder_;
   ChangeCollector changes_{state_};
 

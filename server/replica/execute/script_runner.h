@@ -4,7 +4,7 @@
 // is stopped has no effect.
 //
 // Scripts run on a fiber. One that takes long yields to the loop after each slice of time, so that
-// clients get BUSY and can send SCRIPT KILL. No other item may run until it has ended. Loop thread
+// clients get BUSY and can send SCRIPT KILL. No other item may run until it has ended. Main thread
 // only.
 #pragma once
 

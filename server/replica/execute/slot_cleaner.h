@@ -1,5 +1,5 @@
 // Deletes the keys of slots that this shard has handed off, or has stopped importing. The leader
-// finds them by a scan, and logs their names. Loop thread only.
+// finds them by a scan, and logs their names. Main thread only.
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
 // The newest committed writes, as the bytes that external replicas get. Each byte has an offset,
-// which begins at 0. All replicas read from one backlog. Loop thread only.
+// which begins at 0. All replicas read from one backlog. Main thread only.
 #pragma once
 
 #include <cstddef>

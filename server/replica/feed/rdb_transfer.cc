@@ -92,7 +92,7 @@ class RdbTransfer::Pass final : private storage::ByteSource {
   Result<size_t> read(char* to, size_t size) override {
     while (record_bytes_ >= kLargeRecordBytes && !transfer_.stopped_ &&
            !large_record_.owns_lock() && !large_record_.try_lock()) {
-      // Polls the lock, because the loop thread may be waiting for this thread to stop.
+      // Polls the lock, because the main thread may be waiting for this thread to stop.
       std::this_thread::sleep_for(std::chrono::milliseconds(1));
     }
     if (transfer_.stopped_) return make_error(ErrorCode::kCancelled, "the transfer was stopped");

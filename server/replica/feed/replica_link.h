@@ -1,6 +1,6 @@
 // The connection of one external replica, after its SYNC or PSYNC. It gets a snapshot and then the
 // backlog, but only as fast as it reads. The mover of slots gets both at the same time, in frames
-// (base/shard/mover_frames.h). Loop thread only.
+// (base/shard/mover_frames.h). Main thread only.
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
 // Begins, transfers and ends this node's leadership, and redirects clients while it does not lead.
-// Loop thread only.
+// Main thread only.
 #pragma once
 
 #include <cstdint>

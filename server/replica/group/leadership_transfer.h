@@ -1,6 +1,6 @@
 // Transfers leadership without errors for clients. First the writes in flight drain, while new ones
 // wait. Then the core starts the transfer (Ongaro's thesis, 3.10). Otherwise this node would step
-// down with writes whose outcome it could not report. Loop thread only.
+// down with writes whose outcome it could not report. Main thread only.
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
 // Which cluster versions the members support (docs/operating/upgrades.md). Each node broadcasts its
-// own once a second, and at once when the members or the leader change. Loop thread only.
+// own once a second, and at once when the members or the leader change. Main thread only.
 //
 //   message := 10, varint newest supported version, varint cluster version (0: not known yet)
 //

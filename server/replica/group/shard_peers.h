@@ -1,5 +1,5 @@
 // The nodes of the other shards, and the envelope of the messages to them. Such a message may be
-// lost or late, but is never repeated. Loop thread only.
+// lost or late, but is never repeated. Main thread only.
 #pragma once
 
 #include <cstdint>

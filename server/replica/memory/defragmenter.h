@@ -1,5 +1,5 @@
 // Gets back the memory that deleted values leave as holes in the allocator's slabs, by passes over
-// the dataset that move values out of sparse slabs. Each node does that for itself. Loop thread
+// the dataset that move values out of sparse slabs. Each node does that for itself. Main thread
 // only.
 //
 // A pass is background work. Only when the holes exceed MemoryBudget::fragmented_max() is it paced

@@ -1,6 +1,6 @@
 // Delivers the messages that were published on other nodes (bus_messages.h). If one is lost, all
 // subscribers of this node are disconnected: its channel is not known, and a closed connection is
-// the only way in which Redis's protocol tells a subscriber that it has missed something. Loop
+// the only way in which Redis's protocol tells a subscriber that it has missed something. Main
 // thread only.
 #pragma once
 

@@ -1,5 +1,5 @@
 // Sends the messages published on this node to the other members (bus_messages.h), as fast as
-// each of them acknowledges. Loop thread only.
+// each of them acknowledges. Main thread only.
 #pragma once
 
 #include <cstdint>

@@ -2,7 +2,7 @@
 // TRACKING and keyspace notifications. All of them follow the key events of the handlers.
 //
 // A command may still be undone while it runs. So its effects on other clients are deferred until
-// deliver(). Each node notifies its own clients, so the nodes exchange no messages for it. Loop
+// deliver(). Each node notifies its own clients, so the nodes exchange no messages for it. Main
 // thread only.
 #pragma once
 

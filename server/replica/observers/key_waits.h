@@ -1,7 +1,7 @@
 // Clients that are blocked on keys (BLPOP, XREAD and their relatives). As in Redis, a change marks
 // its key as ready, and after the command the clients of ready keys are served in the order in
 // which they blocked. A blocked client costs nothing until then. One push can wake any number of
-// clients, so those that exceed a turn's time budget are served in later turns. Loop thread only.
+// clients, so those that exceed a turn's time budget are served in later turns. Main thread only.
 #pragma once
 
 #include <cstddef>

@@ -1,6 +1,6 @@
 // Published messages: the subscribers of this node, and the buses to those of the other members
 // and of the other shards.
-// Loop thread only.
+// Main thread only.
 #pragma once
 
 #include <cstddef>

@@ -1,5 +1,5 @@
 // The sessions with a waiting command, which each turn polls. If the reason is the same for all
-// clients, such as CLIENT PAUSE, only one session is polled. Loop thread only.
+// clients, such as CLIENT PAUSE, only one session is polled. Main thread only.
 #pragma once
 
 #include <array>

@@ -1,4 +1,4 @@
-// Which connections watch which keys (WATCH). Only a leader has watches. Loop thread only.
+// Which connections watch which keys (WATCH). Only a leader has watches. Main thread only.
 #pragma once
 
 #include <cstddef>

@@ -1,6 +1,6 @@
 // The leaders of all shards tell each other their topology, the version of their shared state and
 // their health, twice a second and after each change. What is newer enters the receiver's log. Only
-// committed state leaves a shard (docs/internals/shards.md). Loop thread only.
+// committed state leaves a shard (docs/internals/shards.md). Main thread only.
 #pragma once
 
 #include <array>

@@ -1,5 +1,5 @@
 // Decides whether this shard gives a shard's number to another Raft group
-// (docs/internals/shards.md, "Identity"; tests/model/identity.pml is the model). Loop thread only.
+// (docs/internals/shards.md, "Identity"; tests/model/identity.pml is the model). Main thread only.
 #pragma once
 
 #include <cstdint>

@@ -1,7 +1,7 @@
 // Finds out when this node has all changes of users that were committed before a login. Until then
 // Access verifies that login again after each change. A ReadIndex round proves it for this shard's
 // log. With several shards the node then asks shard 1 for its version of the shared state, and
-// waits until it has that version (docs/internals/shards.md, "Logins"). Loop thread only.
+// waits until it has that version (docs/internals/shards.md, "Logins"). Main thread only.
 #pragma once
 
 #include <cstdint>

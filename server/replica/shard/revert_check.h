@@ -1,6 +1,6 @@
 // Detects that all nodes of this shard were started from old copies of their disks. Raft cannot
 // notice that, but the other shards remember a later state (docs/internals/shard-recovery.md).
-// Loop thread only.
+// Main thread only.
 #pragma once
 
 #include <array>

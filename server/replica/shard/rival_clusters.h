@@ -1,5 +1,5 @@
 // Finds another cluster that serves the same slots: the one that this cluster was restored from, or
-// one that was restored from it (docs/internals/shard-recovery.md). Loop thread only.
+// one that was restored from it (docs/internals/shard-recovery.md). Main thread only.
 #pragma once
 
 #include <cstdint>

@@ -1,7 +1,7 @@
 // Shard 1 orders the changes of users, libraries and cluster-wide settings. The leader that gets
 // such a change from a client forwards it there, also if that is its own shard. A follower forwards
 // changes of the script cache to its own leader. This class carries the requests and replies;
-// server/session/shared_change.h has both ends. Loop thread only.
+// server/session/shared_change.h has both ends. Main thread only.
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
 // The rules of this shard's change streams, as replicated state (docs/internals/change-streams.md).
-// The streams themselves are ordinary keys. Loop thread only.
+// The streams themselves are ordinary keys. Main thread only.
 #pragma once
 
 #include <cstddef>

@@ -1,4 +1,4 @@
-// Counts calls and errors of commands. Loop thread only.
+// Counts calls and errors of commands. Main thread only.
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
 // The client sessions of RAFT.ONCE (Ongaro's thesis, 6.3): replicated state other than keys. It
-// detects duplicates, so that a retry after a lost reply is not executed again. Loop thread only.
+// detects duplicates, so that a retry after a lost reply is not executed again. Main thread only.
 //
 // The result of a call depends only on the earlier calls, so all replicas agree. Times are those of
 // log entries. The call that opens a session sets the limits.

@@ -172,7 +172,7 @@ void ShardState::run(StateOperation operation, const ShardCall& call, DataContex
     case StateOperation::kLearnTopology:
       return learn(call.topology, context, import);
     case StateOperation::kFenceSlots:
-      return migrate(call.slots, context);
+      return fence(call.slots, context);
     case StateOperation::kImportSlots:
       return begin_import(call, context, import);
     case StateOperation::kHandOffSlots:
@@ -242,7 +242,7 @@ void ShardState::grant(const Topology& other, DataContext& context) {
   context.reply.ok();
 }
 
-void ShardState::migrate(const SlotSet& slots, DataContext& context) {
+void ShardState::fence(const SlotSet& slots, DataContext& context) {
   if (const SlotSet foreign = slots - owned_; !foreign.empty()) {
     return context.reply.error(fmt::format("ERR shard {} does not own these slots: {}",
                                            record_.number, quoted_slots(foreign)));

@@ -1,5 +1,5 @@
 // This shard's place in its cluster, as replicated state (docs/internals/shards.md). A shard that
-// has never run RAFT.SHARD JOIN has none, and owns all slots. Loop thread only.
+// has never run RAFT.SHARD JOIN has none, and owns all slots. Main thread only.
 #pragma once
 
 #include <cstddef>
@@ -100,7 +100,7 @@ class ShardState final : public storage::SnapshotPart {
   void join(const ShardCall& call, DataContext& context, ImportState& import);
   void learn(const Topology& other, DataContext& context, ImportState& import);
   void grant(const Topology& other, DataContext& context);
-  void migrate(const SlotSet& slots, DataContext& context);
+  void fence(const SlotSet& slots, DataContext& context);
   void begin_import(const ShardCall& call, DataContext& context, ImportState& import);
   void hand_off(const ShardCall& call, DataContext& context);
   void leave(DataContext& context);

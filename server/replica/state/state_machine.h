@@ -1,7 +1,7 @@
 // The replicated state and its position in the log: the dataset, the sessions of RAFT.ONCE,
 // scripts, libraries, settings, users, import mode, the shard and change stream rules. The same
 // code runs a write on the leader, before its entry is in the log, and on followers, after it is
-// committed. Loop thread only.
+// committed. Main thread only.
 #pragma once
 
 #include <cstdint>

@@ -1,6 +1,6 @@
 // The output commit rule: no output leaves a leader before everything it depends on is committed in
 // this leader's term. A leader executes commands ahead of the log, so its replies, pushes and
-// published messages wait behind gates. Loop thread only.
+// published messages wait behind gates. Main thread only.
 #pragma once
 
 #include <algorithm>

@@ -18,7 +18,7 @@
 
 namespace raftkv::server {
 
-// Times in microseconds on the monotonic clock. Loop thread.
+// Times in microseconds on the monotonic clock. Main thread.
 class GroupCommitDelay {
  public:
   // The period in which a client wrote last. The client's session keeps it. 0: the client never

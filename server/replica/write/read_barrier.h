@@ -2,7 +2,7 @@
 // when this node has applied all that was committed at a moment after the round was requested.
 //
 // A leader runs a read first, and holds its reply until the round is confirmed. A follower waits
-// for the round first, and then runs the read. Loop thread only.
+// for the round first, and then runs the read. Main thread only.
 #pragma once
 
 #include <cstdint>

@@ -1,6 +1,6 @@
 // The writes that a leader has executed, and that are not committed yet. They enter the log in
 // batches (group commit): few entries are in flight at a time, so that under load batches become
-// large and syncs few. Each batch knows its part of the undo log. Loop thread only.
+// large and syncs few. Each batch knows its part of the undo log. Main thread only.
 #pragma once
 
 #include <cstddef>

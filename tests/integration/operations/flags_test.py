@@ -554,7 +554,7 @@ class WithoutFlags(unittest.TestCase):
 
 
 class Allocator(unittest.TestCase):
-    """server/allocator.cc. Without it the loop's thread would return memory to the system itself, one call after
+    """server/allocator.cc. Without it the main thread would return memory to the system itself, one call after
     the other."""
 
     def test_freed_memory_goes_back_on_a_thread_of_its_own(self):

@@ -33,21 +33,21 @@ class TlsStream : public testing::Test {
     EXPECT_EQ(policy_.handshakes, 0U);
   }
 
-  std::unique_ptr<tls::Stream> client_session() const {
+  std::unique_ptr<tls::Stream> client_tls_stream() const {
     return tls::Stream::connect(policy_.config.context, "a", tls::Verify::kNo);
   }
   std::string client_hello() const {
-    const auto session = client_session();
+    const auto tls_stream = client_tls_stream();
     const Descriptor silent(::socket(AF_INET, SOCK_DGRAM, 0));
-    EXPECT_EQ(session->step_handshake(silent.get()), false);
-    return session->output();
+    EXPECT_EQ(tls_stream->step_handshake(silent.get()), false);
+    return tls_stream->output();
   }
   // The client's end, and the server's.
   std::pair<End&, End&> connect() {
     End& client = dialled_.emplace_back(loop_);
     EXPECT_EQ(client.stream.connect(*numeric_address("127.0.0.1", port_.port())), 0);
     EXPECT_TRUE(loop_.until([&] { return client.connected == 0; }));
-    client.stream.start_tls(client_session());
+    client.stream.start_tls(client_tls_stream());
     EXPECT_TRUE(loop_.until([&] { return client.stream.step_handshake().value(); }));
     EXPECT_TRUE(loop_.until([&] { return accepted_.size() == dialled_.size(); }));
     return {client, accepted_.back()};
@@ -61,7 +61,7 @@ class TlsStream : public testing::Test {
   std::deque<End> dialled_;
 };
 
-// A server's session, and a client that can send any record.
+// A server's TLS stream, and a client that can send any record.
 class TlsRecords : public testing::Test {
  protected:
   TlsRecords() {

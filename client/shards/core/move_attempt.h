@@ -22,12 +22,12 @@ struct MoveOutcome {
 // Fails if the clocks of the two shards differ so much that a key would expire early.
 Result<> check_clocks_agree(const ShardReport& source, const ShardReport& target);
 
-class MigrationAttempt {
+class MoveAttempt {
  public:
   // `token`: a new one. `patience`: for a lag that does not shrink. The attempt sets the keys and
   // the longest pause of `outcome`.
-  MigrationAttempt(const SlotMove& move, std::string token, std::chrono::milliseconds patience,
-                   MoveOutcome& outcome)
+  MoveAttempt(const SlotMove& move, std::string token, std::chrono::milliseconds patience,
+              MoveOutcome& outcome)
       : move_(move), token_(std::move(token)), patience_(patience), outcome_(outcome) {}
 
   // Requires the reports of both shards. The link is closed before the attempt ends. After an error

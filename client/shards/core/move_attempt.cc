@@ -1,4 +1,4 @@
-#include "client/shards/core/migration_attempt.h"
+#include "client/shards/core/move_attempt.h"
 
 #include <fmt/format.h>
 
@@ -34,7 +34,7 @@ Result<> check_clocks_agree(const ShardReport& source, const ShardReport& target
       apart, ahead > 0 ? "ahead of" : "behind", source.number, kClockDifferenceMsMax));
 }
 
-Result<MoverAction> MigrationAttempt::next(const MoverObservation& seen) {
+Result<MoverAction> MoveAttempt::next(const MoverObservation& seen) {
   const State state = std::exchange(state_, State::kEnded);
   RAFTKV_CHECK(state != State::kEnded, "an attempt that has ended takes no step");
   if (state < State::kCopySnapshot) return begin_import(state, seen);
@@ -48,12 +48,12 @@ Result<MoverAction> MigrationAttempt::next(const MoverObservation& seen) {
   return enter(State::kCloseLink, {.kind = MoverAction::Kind::kCloseLink});
 }
 
-MoverAction MigrationAttempt::enter(State state, MoverAction action) {
+MoverAction MoveAttempt::enter(State state, MoverAction action) {
   state_ = state;
   return action;
 }
 
-Result<MoverAction> MigrationAttempt::begin_import(State state, const MoverObservation& seen) {
+Result<MoverAction> MoveAttempt::begin_import(State state, const MoverObservation& seen) {
   using enum State;
   switch (state) {
     case kNew:
@@ -85,7 +85,7 @@ Result<MoverAction> MigrationAttempt::begin_import(State state, const MoverObser
 }
 
 // The new epoch has ended an earlier import of these slots, whose keys must go first.
-Result<MoverAction> MigrationAttempt::await_cleanup(const MoverObservation& seen) {
+Result<MoverAction> MoveAttempt::await_cleanup(const MoverObservation& seen) {
   RAFTKV_TRY(seen.result);
   const ShardRecord& target = seen.record(move_.to);
   if (target.cleaning) {
@@ -102,7 +102,7 @@ Result<MoverAction> MigrationAttempt::await_cleanup(const MoverObservation& seen
                                                 std::to_string(epoch_)})));
 }
 
-Result<MoverAction> MigrationAttempt::copy(State state, const MoverObservation& seen) {
+Result<MoverAction> MoveAttempt::copy(State state, const MoverObservation& seen) {
   using enum State;
   RAFTKV_TRY(seen.result);
   switch (state) {
@@ -124,7 +124,7 @@ Result<MoverAction> MigrationAttempt::copy(State state, const MoverObservation& 
 
 // A round of kCatchUp takes about as long as the pause would. So the writes are paused only after
 // a short round. What counts as short grows with time, or a slow disk would prevent any handoff.
-Result<MoverAction> MigrationAttempt::end_round(const MoverObservation& seen) {
+Result<MoverAction> MoveAttempt::end_round(const MoverObservation& seen) {
   RAFTKV_CHECK(pauses_ < kHandoffPausesMax, "an attempt ends with its last pause");
   const uint64_t behind = seen.link.behind_bytes;
   if (behind < least_behind_bytes_) {
@@ -145,7 +145,7 @@ Result<MoverAction> MigrationAttempt::end_round(const MoverObservation& seen) {
   return action;
 }
 
-Result<MoverAction> MigrationAttempt::hand_off(State state, const MoverObservation& seen) {
+Result<MoverAction> MoveAttempt::hand_off(State state, const MoverObservation& seen) {
   if (state == State::kPause) paused_at_ = seen.began_at;
   outcome_.longest_pause =
       std::max(outcome_.longest_pause, std::min(seen.now - paused_at_, pause_));
@@ -171,20 +171,20 @@ Result<MoverAction> MigrationAttempt::hand_off(State state, const MoverObservati
                {.kind = MoverAction::Kind::kFinalBatch, .offset = pause_offset_});
 }
 
-std::vector<std::string> MigrationAttempt::with_rules(std::vector<std::string> args) const {
+std::vector<std::string> MoveAttempt::with_rules(std::vector<std::string> args) const {
   if (!rules_.empty()) args.push_back(encode_change_rules(rules_));
   return args;
 }
 
 // A kCall is repeated, and would pause the writes again and again.
-MoverAction MigrationAttempt::call_leader(std::vector<std::string> args) const {
+MoverAction MoveAttempt::call_leader(std::vector<std::string> args) const {
   MoverAction action = call_shard(move_.from, std::move(args));
   action.kind = MoverAction::Kind::kCallLeader;
   action.pause = pause_;
   return action;
 }
 
-std::unexpected<Error> MigrationAttempt::give_up(const MoverObservation& seen) {
+std::unexpected<Error> MoveAttempt::give_up(const MoverObservation& seen) {
   hopeless_ = true;
   return seen.report(move_.to).error(fmt::format(
       "is {} behind and cannot keep up with the writes to these slots. Move fewer slots at a time, "

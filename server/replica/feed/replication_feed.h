@@ -3,7 +3,7 @@
 //
 // The feed runs only on a leader, and only while it has such replicas. Writes are recorded when
 // they are executed, and enter the backlog when they are committed. Nothing ever waits for a
-// replica. The mover of slots has a backlog of its own, with only the writes of its slots. Loop
+// replica. The mover of slots has a backlog of its own, with only the writes of its slots. Main
 // thread only.
 #pragma once
 
@@ -28,11 +28,11 @@
 
 namespace raftkv::server {
 
-class ChangeFeed {
+class ReplicationFeed {
  public:
-  ChangeFeed(Consensus& consensus, StateMachine& state, const MemoryBudget& memory,
-             DatasetLifecycle& dataset, const storage::SnapshotStore& store, const Gates& gates,
-             const WriteBatches& batches);
+  ReplicationFeed(Consensus& consensus, StateMachine& state, const MemoryBudget& memory,
+                  DatasetLifecycle& dataset, const storage::SnapshotStore& store,
+                  const Gates& gates, const WriteBatches& batches);
 
   // --- for sessions
 

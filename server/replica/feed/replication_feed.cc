@@ -1,4 +1,4 @@
-#include "server/replica/feed/change_feed.h"
+#include "server/replica/feed/replication_feed.h"
 
 #include <fmt/format.h>
 
@@ -48,9 +48,10 @@ bool is_open_mover(const ReplicaLink& link) {
 
 }  // namespace
 
-ChangeFeed::ChangeFeed(Consensus& consensus, StateMachine& state, const MemoryBudget& memory,
-                       DatasetLifecycle& dataset, const storage::SnapshotStore& store,
-                       const Gates& gates, const WriteBatches& batches)
+ReplicationFeed::ReplicationFeed(Consensus& consensus, StateMachine& state,
+                                 const MemoryBudget& memory, DatasetLifecycle& dataset,
+                                 const storage::SnapshotStore& store, const Gates& gates,
+                                 const WriteBatches& batches)
     : consensus_(consensus),
       state_(state),
       memory_(memory),
@@ -59,14 +60,14 @@ ChangeFeed::ChangeFeed(Consensus& consensus, StateMachine& state, const MemoryBu
       gates_(gates),
       batches_(batches) {}
 
-size_t ChangeFeed::bytes_max() const {
+size_t ReplicationFeed::bytes_max() const {
   const uint64_t setting = consensus_.options().backlog_bytes_max;
   return std::min(setting == 0 ? SIZE_MAX : setting, memory_.retained_max());
 }
 
 // --- links come and go ---------------------------------------------------------------------------
 
-Result<ReplicaLink*> ChangeFeed::attach(ReplicaLink::Connection connection, Args args) {
+Result<ReplicaLink*> ReplicationFeed::attach(ReplicaLink::Connection connection, Args args) {
   if (recorder_.this_if_recording() == nullptr) start(connection.host.node);
   if (args.size() == 5 && same_word(args[3], "SLOTS"))
     return attach_mover(std::move(connection), args[4]);
@@ -116,8 +117,8 @@ Result<ReplicaLink*> ChangeFeed::attach(ReplicaLink::Connection connection, Args
 }
 
 // There is one mover at a time. The newer one wins, because the older one may hang.
-Result<ReplicaLink*> ChangeFeed::attach_mover(ReplicaLink::Connection connection,
-                                              std::string_view slots) {
+Result<ReplicaLink*> ReplicationFeed::attach_mover(ReplicaLink::Connection connection,
+                                                   std::string_view slots) {
   const auto moving = SlotSet::parse(slots);
   if (!moving) return std::unexpected("ERR " + moving.error().text);
   if (!state_.shard().checks_slots()) return std::unexpected("ERR this cluster has only one shard");
@@ -130,19 +131,19 @@ Result<ReplicaLink*> ChangeFeed::attach_mover(ReplicaLink::Connection connection
                               *moving);
 }
 
-void ChangeFeed::forget_mover() {
+void ReplicationFeed::forget_mover() {
   recorder_.set_moving_slots(std::nullopt);
   mover_backlog_ = {};
 }
 
 // Tells the mover that it has all writes of its slots up to the end of the ordinary backlog.
-void ChangeFeed::mark_offset_for_mover() {
+void ReplicationFeed::mark_offset_for_mover() {
   mover_backlog_.append({fmt::format("*2\r\n${}\r\n{}\r\n${}\r\n{}\r\n",
                                      mover_frame::kOffset.size(), mover_frame::kOffset,
                                      fmt::formatted_size("{}", backlog_.end()), backlog_.end())});
 }
 
-std::string ChangeFeed::validate_full_sync(const ReplicaLink& link) {
+std::string ReplicationFeed::validate_full_sync(const ReplicaLink& link) {
   if (link.handshake().rdb_only) return "";
   const uint64_t now_us = consensus_.monotonic_us();
   KnownReplica& replica = known(link);
@@ -163,8 +164,8 @@ std::string ChangeFeed::validate_full_sync(const ReplicaLink& link) {
 }
 
 // PSYNC counts offsets from 1.
-std::optional<uint64_t> ChangeFeed::resumable_offset(Args args,
-                                                     const ReplicaHandshake& replica) const {
+std::optional<uint64_t> ReplicationFeed::resumable_offset(Args args,
+                                                          const ReplicaHandshake& replica) const {
   uint64_t next = 0;
   if (args.size() < 3 || args[1] != replication_id_ || !parse_number(args[2], next) ||
       next <= backlog_.begin() || next > backlog_.end() + 1) {
@@ -180,7 +181,7 @@ std::optional<uint64_t> ChangeFeed::resumable_offset(Args args,
   return next - 1;
 }
 
-void ChangeFeed::detach(const ReplicaLink& link) {
+void ReplicationFeed::detach(const ReplicaLink& link) {
   if (is_open_link(link) && !link.is_mover()) {
     consensus_.ports().log_external_replica(
         false, fmt::format("external replica {} disconnected", link.name()));
@@ -194,7 +195,7 @@ void ChangeFeed::detach(const ReplicaLink& link) {
   links_.remove_if([&link](const ReplicaLink& one) { return &one == &link; });
 }
 
-void ChangeFeed::drop(ReplicaLink& link, const ReplicationObstacle& obstacle) {
+void ReplicationFeed::drop(ReplicaLink& link, const ReplicationObstacle& obstacle) {
   if (link.is_mover()) return link.end("ERR " + obstacle.reason);  // which it shows to the operator
   consensus_.ports().log_external_replica(
       true, fmt::format("external replica {} was dropped: {}", link.name(), obstacle.reason));
@@ -202,7 +203,7 @@ void ChangeFeed::drop(ReplicaLink& link, const ReplicationObstacle& obstacle) {
   if (!link.handshake().rdb_only) back_off(link, obstacle);
 }
 
-ChangeFeed::KnownReplica& ChangeFeed::known(const ReplicaLink& link) {
+ReplicationFeed::KnownReplica& ReplicationFeed::known(const ReplicaLink& link) {
   const std::string key = known_replica_key(link);
   if (known_.size() == kKnownReplicasMax && !known_.contains(key)) {
     known_.erase(
@@ -214,7 +215,7 @@ ChangeFeed::KnownReplica& ChangeFeed::known(const ReplicaLink& link) {
   return replica;
 }
 
-void ChangeFeed::back_off(const ReplicaLink& link, ReplicationObstacle obstacle) {
+void ReplicationFeed::back_off(const ReplicaLink& link, ReplicationObstacle obstacle) {
   const uint64_t now_us = consensus_.monotonic_us();
   KnownReplica& replica = known(link);
   if (now_us >= replica.until_us + kReplicaBackoffMaxUs) replica.pause_us = 0;
@@ -224,7 +225,7 @@ void ChangeFeed::back_off(const ReplicaLink& link, ReplicationObstacle obstacle)
 }
 
 // Logs each kind of data that the replica does not get, once for each file.
-void ChangeFeed::report_missing_data(ReplicaLink& link) {
+void ReplicationFeed::report_missing_data(ReplicaLink& link) {
   using Effect = ReplicationObstacle::Effect;
   for (const auto& [kind, obstacle] : link.take_obstacles_met()) {
     const Effect effect = obstacle.effect_on(link.handshake());
@@ -243,7 +244,7 @@ void ChangeFeed::report_missing_data(ReplicaLink& link) {
   }
 }
 
-std::string ChangeFeed::problem() const {
+std::string ReplicationFeed::problem() const {
   const KnownReplica* last = nullptr;
   for (const auto& [key, replica] : known_) {
     const bool recent = consensus_.monotonic_us() - replica.seen_us < kBacklogRetentionUs;
@@ -256,7 +257,7 @@ std::string ChangeFeed::problem() const {
   return fmt::format("{} is missing data: {}", last->name, last->lacks.begin()->second);
 }
 
-std::vector<ExternalReplicaStatus> ChangeFeed::replicas() const {
+std::vector<ExternalReplicaStatus> ReplicationFeed::replicas() const {
   std::vector<ExternalReplicaStatus> all;
   for (const ReplicaLink& link : links_) {
     if (is_open_link(link) && !link.is_mover()) all.push_back(link.status(backlog_));
@@ -266,7 +267,7 @@ std::vector<ExternalReplicaStatus> ChangeFeed::replicas() const {
 
 // --- the feed ------------------------------------------------------------------------------------
 
-void ChangeFeed::start(const NodeControl& node) {
+void ReplicationFeed::start(const NodeControl& node) {
   replication_id_ = fmt::format("{:.24}{:016x}", node.run_id(), ++start_count_);
   unix_epoch_ = state_.unix_epoch();
   last_write_index_ = state_.applied_index();
@@ -278,7 +279,7 @@ void ChangeFeed::start(const NodeControl& node) {
   if (!batches_.empty()) uncommitted_.push_back({.batch = batches_.newest()});
 }
 
-void ChangeFeed::stop() {
+void ReplicationFeed::stop() {
   for (ReplicaLink& link : links_) {
     if (!is_open_link(link)) continue;
     if (!link.is_mover()) {
@@ -300,13 +301,13 @@ void ChangeFeed::stop() {
   dataset_.hurry_snapshot(false);
 }
 
-void ChangeFeed::limit_recordings() {
+void ReplicationFeed::limit_recordings() {
   const size_t room = bytes_max() - std::min(bytes_max(), uncommitted_bytes_);
   recorder_.out().set_bytes_max(room);
   recorder_.moving_out().set_bytes_max(room);
 }
 
-void ChangeFeed::record_item(BatchNumber batch) {
+void ReplicationFeed::record_item(BatchNumber batch) {
   if (batch == 0) {
     recorder_.moving_out().discard();
     return recorder_.out().discard();
@@ -324,7 +325,7 @@ void ChangeFeed::record_item(BatchNumber batch) {
   }
 }
 
-void ChangeFeed::move_committed_to_backlog() {
+void ReplicationFeed::move_committed_to_backlog() {
   while (!uncommitted_.empty() && gates_.is_open({.batch = uncommitted_.front().batch})) {
     Recording& recording = uncommitted_.front().recording;
     Recording& moving = uncommitted_.front().moving;
@@ -340,7 +341,7 @@ void ChangeFeed::move_committed_to_backlog() {
   limit_recordings();
 }
 
-void ChangeFeed::advance(bool current) {
+void ReplicationFeed::advance(bool current) {
   // A reset of the clock changes the Unix times of all TTLs.
   if (!current || state_.unix_epoch() != unix_epoch_) return stop();
   const uint64_t end_before = backlog_.end();
@@ -372,7 +373,7 @@ void ChangeFeed::advance(bool current) {
   trim_and_schedule();
 }
 
-std::expected<void, ReplicationObstacle> ChangeFeed::advance_link(ReplicaLink& link) {
+std::expected<void, ReplicationObstacle> ReplicationFeed::advance_link(ReplicaLink& link) {
   if (link.phase() <= LinkPhase::kSaving) {
     RAFTKV_TRY(find_snapshot(link));
   }
@@ -385,7 +386,7 @@ std::expected<void, ReplicationObstacle> ChangeFeed::advance_link(ReplicaLink& l
                   bytes_max())));
 }
 
-bool ChangeFeed::lacks_space_for_copy() const {
+bool ReplicationFeed::lacks_space_for_copy() const {
   const SnapshotManager& snapshots = dataset_.snapshots();
   return !snapshots.status().in_progress && snapshots.snapshot_would_stop_writes();
 }
@@ -393,7 +394,7 @@ bool ChangeFeed::lacks_space_for_copy() const {
 // Chooses the snapshot for a full resync, and sends its file once that is written. A snapshot
 // begins only while no write is in flight, so in that turn it has exactly the writes up to the end
 // of the backlog. An older snapshot is as good if nothing was written since.
-std::expected<void, ReplicationObstacle> ChangeFeed::find_snapshot(ReplicaLink& link) {
+std::expected<void, ReplicationObstacle> ReplicationFeed::find_snapshot(ReplicaLink& link) {
   const SnapshotManager& snapshots = dataset_.snapshots();
   if (snapshots.status().failures != snapshot_failures_) {
     return std::unexpected(
@@ -425,7 +426,7 @@ std::expected<void, ReplicationObstacle> ChangeFeed::find_snapshot(ReplicaLink& 
   return {};
 }
 
-void ChangeFeed::trim_and_schedule() {
+void ReplicationFeed::trim_and_schedule() {
   const uint64_t now_us = consensus_.monotonic_us();
   const uint64_t end = backlog_.end();
   uint64_t needed = end - std::min({end, kBacklogRetentionBytes, bytes_max()});
