@@ -1,6 +1,7 @@
 #include "client/bench/bench.h"
 
 #include <fmt/format.h>
+#include <sys/prctl.h>
 
 #include <algorithm>
 #include <atomic>
@@ -15,25 +16,52 @@
 namespace raftkv::client {
 namespace {
 
+// The mean time between two batches of all connections together. 0 without a rate.
+std::chrono::duration<double> batch_interval(const BenchPlan& plan) {
+  if (plan.rate == 0) return std::chrono::seconds(0);
+  return std::chrono::duration<double>(plan.pipeline) / plan.rate;
+}
+
 // What all workers share. The counters are independent of each other.
 class SharedLoad {
  public:
   explicit SharedLoad(const BenchPlan& plan)
-      : has_operation_limit_(plan.operations > 0),
+      : plan_(plan),
+        schedule_(plan.arrivals, batch_interval(plan)),
         operations_left_(plan.operations),
         running_workers_(plan.clients) {}
+
+  // To be called before any worker runs.
+  void start() { started_at_ = Clock::now(); }
+  Clock::time_point started_at() const { return started_at_; }
+
+  // When the calling worker must send its next batch. Only idle workers take from the schedule, so
+  // a read does not wait behind a slow write while another connection is free.
+  Clock::time_point claim_start_time(std::mt19937_64& random) {
+    return started_at_ + schedule_.take(random);
+  }
+  Clock::duration batch_interval_max() const { return schedule_.interval_max(); }
 
   // How many of `wanted` operations the worker may do now; 0: it must end.
   int64_t claim_operations(int64_t wanted) {
     if (stop_) return 0;
-    if (!has_operation_limit_) return wanted;
+    if (plan_.operations == 0) return wanted;
     const int64_t before = operations_left_.fetch_sub(wanted);
     return std::clamp<int64_t>(before, 0, wanted);
   }
 
   void count_success(uint64_t operations) { succeeded_ += operations; }
   uint64_t succeeded() const { return succeeded_; }
-  void stop() { stop_ = true; }
+
+  void stop() {
+    const std::chrono::duration<double> lag = Clock::now() - (started_at_ + schedule_.next());
+    auto overdue = static_cast<int64_t>(lag.count() * static_cast<double>(plan_.rate));
+    if (plan_.operations > 0) overdue = std::min(overdue, operations_left_.load());
+    unsent_ = static_cast<uint64_t>(std::max<int64_t>(overdue, 0));
+    stop_ = true;
+  }
+  // Only for the thread that calls stop().
+  uint64_t unsent() const { return unsent_; }
   bool stopped() const { return stop_; }
 
   void on_worker_exit() {
@@ -47,7 +75,10 @@ class SharedLoad {
   }
 
  private:
-  const bool has_operation_limit_;
+  const BenchPlan& plan_;
+  ArrivalSchedule schedule_;
+  Clock::time_point started_at_;
+  uint64_t unsent_ = 0;
   std::atomic<int64_t> operations_left_;
   std::atomic<bool> stop_ = false;
   std::atomic<uint64_t> succeeded_ = 0;
@@ -60,22 +91,12 @@ constexpr size_t kVerifyBatchSize = 500;
 // A connection that waits for its next batch checks this often whether the load was stopped.
 constexpr std::chrono::milliseconds kStopPollInterval{100};
 
-// The time between two batches, of all connections together, at the plan's rate. 0 without a rate.
-Clock::duration batch_interval(const BenchPlan& plan) {
-  if (plan.rate == 0) return Clock::duration(0);
-  const std::chrono::duration<double> interval(static_cast<double>(plan.pipeline) /
-                                               static_cast<double>(plan.rate));
-  return std::chrono::duration_cast<Clock::duration>(interval);
-}
-
 // One connection's load.
 class Worker {
  public:
-  // `index`: which of the plan's clients this is, from 0.
-  Worker(const BenchPlan& plan, SharedLoad& load, int64_t index)
+  Worker(const BenchPlan& plan, SharedLoad& load)
       : plan_(plan),
         load_(load),
-        index_(index),
         first_batch_(load.claim_operations(plan.pipeline)),
         client_(plan.nodes, plan.client),
         random_(std::random_device{}()),
@@ -83,17 +104,14 @@ class Worker {
 
   Task<void> run(IoLoop& loop) {
     last_success_ = Clock::now();
-    warmup_ends_at_ = last_success_ + plan_.warmup;
-    // The first batches of the connections are spread evenly over the time between two batches of
-    // one connection.
-    const auto interval = batch_interval(plan_);
-    auto due = last_success_ + interval * index_;
-    co_await wait_until(loop, due);
-    for (int64_t size = load_.stopped() ? 0 : first_batch_; size > 0;
-         size = load_.claim_operations(plan_.pipeline)) {
+    for (int64_t size = first_batch_; size > 0; size = load_.claim_operations(plan_.pipeline)) {
+      Clock::time_point due;
+      if (plan_.rate > 0) {
+        due = load_.claim_start_time(random_);
+        co_await wait_until(loop, due);
+      }
+      if (load_.stopped()) break;
       co_await do_batch(loop, size, due);
-      due += interval * plan_.clients;
-      co_await wait_until(loop, due);
     }
     record_gap();
     load_.on_worker_exit();
@@ -140,14 +158,16 @@ class Worker {
     }
   }
 
-  // `due`: the planned start of the batch.
+  // `due`: the planned start of the batch, if the plan has a rate.
   Task<void> do_batch(IoLoop& loop, int64_t size, Clock::time_point due) {
     const uint64_t first_serial = next_write_serial_;
     batch_.resize(static_cast<size_t>(size));
     for (Command& command : batch_) draw_command(command);
     const auto start = plan_.rate > 0 ? due : Clock::now();
     const std::vector<Result<Reply>> results = co_await client_.pipeline(loop, batch_);
-    const auto latency = Clock::now() - start;
+    const auto latency_ns =
+        static_cast<uint64_t>(std::chrono::nanoseconds(Clock::now() - start).count());
+    const bool warmed_up = start >= load_.started_at() + plan_.warmup;
     uint64_t succeeded = 0;
     uint64_t serial = first_serial;
     for (size_t i = 0; i < results.size(); ++i) {
@@ -157,6 +177,7 @@ class Worker {
       if (results[i]) {
         ++(read ? outcome_.reads : outcome_.writes);
         ++succeeded;
+        if (warmed_up) (read ? outcome_.read_latencies : outcome_.write_latencies).add(latency_ns);
       } else {
         count_failure(results[i].error());
       }
@@ -164,10 +185,6 @@ class Worker {
     if (succeeded == 0) co_return;
     record_gap();
     last_success_ = Clock::now();
-    if (start >= warmup_ends_at_) {
-      const int64_t latency_ns = std::chrono::nanoseconds(latency).count();
-      outcome_.latency_ns.add(static_cast<uint64_t>(std::max<int64_t>(latency_ns, 0)), succeeded);
-    }
     load_.count_success(succeeded);
   }
 
@@ -189,8 +206,8 @@ class Worker {
   // Returns a random key, value and element. The views are valid until the next operands are made.
   BenchOperands random_operands() {
     key_ = plan_.type->key_prefix;
-    std::uniform_int_distribution<int64_t> key(0, plan_.keyspace - 1);
-    fmt::format_to(std::back_inserter(key_), "{:012d}", key(random_));
+    const int64_t key = draw_zipf(plan_.keyspace, plan_.zipf_exponent, random_);
+    fmt::format_to(std::back_inserter(key_), "{:012d}", key);
     const auto elements = static_cast<uint64_t>(plan_.elements);
     return {.key = key_,
             .value = filler_value_at(random_()),
@@ -236,7 +253,6 @@ class Worker {
 
   const BenchPlan& plan_;
   SharedLoad& load_;
-  const int64_t index_;
   // The size of this worker's first batch. It is reserved before any thread runs, or the first
   // threads could use up all operations of a short run.
   const int64_t first_batch_;
@@ -247,7 +263,6 @@ class Worker {
   std::string verify_value_;
   std::vector<Command> batch_;
   Clock::time_point last_success_;
-  Clock::time_point warmup_ends_at_;
   std::string verify_key_prefix_;   // the prefix of this worker's keys, with --verify
   uint64_t next_write_serial_ = 0;  // of the next write
   std::vector<uint64_t> not_acknowledged_;
@@ -257,6 +272,9 @@ class Worker {
 // Runs one thread's share of the workers: number `first`, `first + step`, and so on.
 void run_worker_share(const std::vector<std::unique_ptr<Worker>>& workers, size_t first,
                       size_t step) {
+  // By default, Linux delays a thread's timers by up to 50 microseconds, which would count as
+  // latency. That is about as long as a round trip on loopback.
+  prctl(PR_SET_TIMERSLACK, 1UL);
   IoLoop loop;
   std::vector<Task<void>> tasks;
   for (size_t i = first; i < workers.size(); i += step) tasks.push_back(workers[i]->run(loop));
@@ -268,9 +286,9 @@ void run_worker_share(const std::vector<std::unique_ptr<Worker>>& workers, size_
 // succeeded for `stall_timeout`.
 bool monitor_for_stall(const BenchPlan& plan, SharedLoad& load,
                        const std::function<void(uint64_t)>& progress) {
-  const auto start = Clock::now();
+  const auto start = load.started_at();
   const bool timed = plan.duration.count() > 0;
-  const auto stall_timeout = plan.stall_timeout + batch_interval(plan);
+  const auto stall_timeout = plan.stall_timeout + load.batch_interval_max();
   auto last_success = start;
   uint64_t seen = 0;
   auto wake = start;
@@ -297,12 +315,19 @@ bool monitor_for_stall(const BenchPlan& plan, SharedLoad& load,
 
 }  // namespace
 
+BenchLatencies BenchOutcome::all_latencies() const {
+  BenchLatencies all = read_latencies;
+  all.add_all(write_latencies);
+  return all;
+}
+
 void BenchOutcome::merge(BenchOutcome&& other) {
   writes += other.writes;
   reads += other.reads;
   errors += other.errors;
   unknown += other.unknown;
-  latency_ns.add_all(other.latency_ns);
+  read_latencies.add_all(other.read_latencies);
+  write_latencies.add_all(other.write_latencies);
   longest_gap = std::max(longest_gap, other.longest_gap);
   verified += other.verified;
   lost += other.lost;
@@ -314,11 +339,11 @@ BenchOutcome run_bench(const BenchPlan& plan, const std::function<void(uint64_t)
   std::vector<std::unique_ptr<Worker>> workers;
   workers.reserve(static_cast<size_t>(plan.clients));
   for (int64_t i = 0; i < plan.clients; ++i) {
-    workers.push_back(std::make_unique<Worker>(plan, load, i));
+    workers.push_back(std::make_unique<Worker>(plan, load));
   }
   const auto thread_count = static_cast<size_t>(std::min(plan.threads, plan.clients));
   BenchOutcome outcome;
-  const auto start = Clock::now();
+  load.start();
   {
     std::vector<std::jthread> threads;
     threads.reserve(thread_count);
@@ -327,7 +352,8 @@ BenchOutcome run_bench(const BenchPlan& plan, const std::function<void(uint64_t)
           [&workers, i, thread_count] { run_worker_share(workers, i, thread_count); });
     }
     outcome.gave_up = monitor_for_stall(plan, load, progress);
-    outcome.elapsed = Clock::now() - start;
+    outcome.elapsed = Clock::now() - load.started_at();
+    outcome.unsent = load.unsent();
   }
   if (plan.verify) {
     for (auto& worker : workers) worker->verify();

@@ -10,6 +10,7 @@
 #include "base/histogram.h"
 #include "client/address.h"
 #include "client/bench/bench_type.h"
+#include "client/bench/distributions.h"
 #include "client/cluster_client.h"
 
 namespace raftkv::client {
@@ -26,13 +27,15 @@ struct BenchPlan {
   int64_t clients = 1;                     // connections
   int64_t threads = 1;   // which share the connections; at most one per connection
   int64_t pipeline = 1;  // operations that a connection sends at once: a batch
-  // Operations per second of all connections together; 0: no limit. Latency is measured from the
-  // scheduled start of each batch, even if its connection was still busy. This avoids coordinated
-  // omission: time spent waiting while the cluster stalls is counted.
+  // Operations per second of all connections together; 0: no limit. Each batch is sent by an idle
+  // connection. Latency is measured from the scheduled start, even if all connections were busy.
+  // This avoids coordinated omission: time spent waiting while the cluster stalls is counted.
   int64_t rate = 0;
+  Arrivals arrivals = Arrivals::kEven;  // of batches, with a rate
   int64_t value_size = 64;
   double read_share = 0.0;
   int64_t keyspace = 1;
+  double zipf_exponent = 0.0;  // see draw_zipf()
   // Every write gets its own key. At the end each acknowledged write is read back.
   bool verify = false;
   bool once = false;  // writes are sent with RAFT.ONCE and retried until they have a reply
@@ -42,14 +45,20 @@ struct BenchPlan {
   std::function<bool()> should_stop;
 };
 
+// Nanoseconds. Exact to 1 %, up to an hour.
+using BenchLatencies = Histogram<7, 42>;
+
 struct BenchOutcome {
   uint64_t writes = 0;   // acknowledged
   uint64_t reads = 0;    // answered
   uint64_t errors = 0;   // operations that were not done
   uint64_t unknown = 0;  // writes that may or may not have been done
+  // An estimate of the operations that were due at the end, but still waited for a connection.
+  uint64_t unsent = 0;
   std::chrono::duration<double> elapsed{0};
-  // Of operations that succeeded and started after the warm-up. Exact to 1 %, up to an hour.
-  Histogram<7, 42> latency_ns;
+  // Of operations that succeeded and started after the warm-up.
+  BenchLatencies read_latencies;
+  BenchLatencies write_latencies;
   // The longest time that one connection was without a success.
   std::chrono::nanoseconds longest_gap{0};
   uint64_t verified = 0;    // acknowledged writes that were read back with their value
@@ -59,6 +68,7 @@ struct BenchOutcome {
 
   uint64_t succeeded() const { return writes + reads; }
   uint64_t failed() const { return errors + unknown; }
+  BenchLatencies all_latencies() const;
   void merge(BenchOutcome&& other);
 };
 

@@ -35,8 +35,8 @@ double ms(std::chrono::nanoseconds duration) {
   return static_cast<double>(duration.count()) / 1e6;
 }
 
-double latency_ms(const BenchOutcome& outcome, double share) {
-  return static_cast<double>(outcome.latency_ns.quantile_estimate(share)) / 1e6;
+double latency_ms(const BenchLatencies& latencies, double share) {
+  return static_cast<double>(latencies.quantile_estimate(share)) / 1e6;
 }
 
 double per_second(const BenchOutcome& outcome) {
@@ -45,10 +45,17 @@ double per_second(const BenchOutcome& outcome) {
 }
 
 std::string bench_summary_line(const BenchOutcome& outcome) {
+  const BenchLatencies all = outcome.all_latencies();
   std::string line =
       fmt::format("writes={} throughput={:.0f}ops/sec p50={:.2f}ms p99={:.2f}ms", outcome.writes,
-                  per_second(outcome), latency_ms(outcome, 0.50), latency_ms(outcome, 0.99));
+                  per_second(outcome), latency_ms(all, 0.50), latency_ms(all, 0.99));
   if (outcome.reads > 0) line += fmt::format(" reads={}", outcome.reads);
+  if (outcome.reads > 0 && outcome.writes > 0) {
+    line += fmt::format(
+        " read_p50={:.2f}ms read_p99={:.2f}ms write_p50={:.2f}ms write_p99={:.2f}ms",
+        latency_ms(outcome.read_latencies, 0.50), latency_ms(outcome.read_latencies, 0.99),
+        latency_ms(outcome.write_latencies, 0.50), latency_ms(outcome.write_latencies, 0.99));
+  }
   if (outcome.failed() > 0) {
     line += fmt::format(" errors={} unknown={}", outcome.errors, outcome.unknown);
   }
@@ -59,22 +66,30 @@ std::string bench_summary_line(const BenchOutcome& outcome) {
   return line + "\n";
 }
 
+void add_latency_fields(const std::string& prefix, const BenchLatencies& latencies,
+                        nlohmann::json& object) {
+  object[prefix + "p50_ms"] = latency_ms(latencies, 0.50);
+  object[prefix + "p99_ms"] = latency_ms(latencies, 0.99);
+  object[prefix + "p999_ms"] = latency_ms(latencies, 0.999);
+  object[prefix + "max_ms"] = latency_ms(latencies, 1.0);
+}
+
 std::string json_of(const BenchOutcome& outcome) {
-  const nlohmann::json object = {{"writes", outcome.writes},
-                                 {"reads", outcome.reads},
-                                 {"errors", outcome.errors},
-                                 {"unknown", outcome.unknown},
-                                 {"elapsed_s", outcome.elapsed.count()},
-                                 {"throughput_ops_per_s", per_second(outcome)},
-                                 {"p50_ms", latency_ms(outcome, 0.50)},
-                                 {"p99_ms", latency_ms(outcome, 0.99)},
-                                 {"p999_ms", latency_ms(outcome, 0.999)},
-                                 {"max_ms", latency_ms(outcome, 1.0)},
-                                 {"longest_gap_ms", ms(outcome.longest_gap)},
-                                 {"verified", outcome.verified},
-                                 {"lost", outcome.lost},
-                                 {"first_error", outcome.first_error},
-                                 {"gave_up", outcome.gave_up}};
+  nlohmann::json object = {{"writes", outcome.writes},
+                           {"reads", outcome.reads},
+                           {"errors", outcome.errors},
+                           {"unknown", outcome.unknown},
+                           {"unsent", outcome.unsent},
+                           {"elapsed_s", outcome.elapsed.count()},
+                           {"throughput_ops_per_s", per_second(outcome)},
+                           {"longest_gap_ms", ms(outcome.longest_gap)},
+                           {"verified", outcome.verified},
+                           {"lost", outcome.lost},
+                           {"first_error", outcome.first_error},
+                           {"gave_up", outcome.gave_up}};
+  add_latency_fields("", outcome.all_latencies(), object);
+  add_latency_fields("read_", outcome.read_latencies, object);
+  add_latency_fields("write_", outcome.write_latencies, object);
   return object.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n";
 }
 
@@ -120,12 +135,16 @@ class BenchCommand : public CliCommand {
     flags.number("rate", &rate_, 0, 1'000'000'000,
                  "target operations per second across all connections; latency is measured from "
                  "the scheduled start of each batch. 0 means unlimited");
+    flags.text("arrivals", &arrivals_,
+               "how --rate spaces the batches: even, or random (a Poisson process, like the "
+               "requests of independent users)");
     flags.text("type", &type_, "the workload, one of " + bench_type_names());
     flags.number(
         "elements", &elements_, 1, 1'000'000'000,
         "number of distinct fields, members or bits per key, or the maximum length of a stream");
     flags.number("value_size", &value_size_, 0, 64 << 20, "size of each value, in bytes");
-    flags.share("read_share", &read_share_, "fraction of the operations that are reads");
+    flags.decimal("read_share", &read_share_, 0.0, 1.0,
+                  "fraction of the operations that are reads");
     flags.number("duration_s", &duration_s_, 0, 7 * 24 * 3600,
                  "stop after this many seconds, even if fewer than --n operations have completed; "
                  "0 means no limit. Ctrl-C also stops the run and prints the results so far");
@@ -134,6 +153,9 @@ class BenchCommand : public CliCommand {
                  "latency statistics");
     flags.number("keyspace", &keyspace_, 1, 999'999'999'999,
                  "number of distinct keys (bench:...) to use");
+    flags.decimal("zipf", &zipf_exponent_, 0.0, 4.0,
+                  "exponent of the Zipf distribution of keys; 0 makes all keys equally likely, and "
+                  "about 1 is typical of a cache");
     flags.toggle("verify", &verify_,
                  "use a unique key for each write, and read all acknowledged writes back at the "
                  "end; exit with code 1 if any is missing. The keys are not deleted afterwards");
@@ -161,9 +183,11 @@ class BenchCommand : public CliCommand {
                       .threads = threads_ == 0 ? threads_by_default() : threads_,
                       .pipeline = pipeline_,
                       .rate = rate_,
+                      .arrivals = arrivals_ == "random" ? Arrivals::kRandom : Arrivals::kEven,
                       .value_size = value_size_,
                       .read_share = read_share_,
                       .keyspace = keyspace_,
+                      .zipf_exponent = zipf_exponent_,
                       .verify = verify_,
                       .once = once_,
                       .type = selected_bench_type(),
@@ -192,6 +216,13 @@ class BenchCommand : public CliCommand {
     if (selected_bench_type() == nullptr) {
       return fmt::format("--type must be one of {}, not '{}'", bench_type_names(), type_);
     }
+    if (arrivals_ != "even" && arrivals_ != "random") {
+      return fmt::format("--arrivals must be even or random, not '{}'", arrivals_);
+    }
+    if (arrivals_ == "random" && rate_ == 0) return "--arrivals random requires --rate";
+    if (verify_ && zipf_exponent_ > 0) {
+      return "--verify cannot be used with --zipf, because it uses a unique key for each write";
+    }
     if (verify_ && type_ == "counter") {
       return "--verify cannot be used with --type counter, because that workload does not write "
              "unique values";
@@ -209,6 +240,13 @@ class BenchCommand : public CliCommand {
     if (!outcome.first_error.empty()) {
       console.err(fmt::format("raftkv-cli bench: {} failed; first error: {}\n",
                               plural(outcome.failed(), "operation"), outcome.first_error));
+    }
+    // A backlog of less than 1 % is normal after a burst.
+    if (!outcome.gave_up && outcome.unsent > outcome.succeeded() / 100) {
+      console.err(
+          fmt::format("raftkv-cli bench: could not sustain --rate {}: the latency figures omit a "
+                      "backlog of about {}. Lower --rate or raise --clients\n",
+                      rate_, plural(outcome.unsent, "operation")));
     }
     if (outcome.gave_up) {
       console.err(fmt::format(
@@ -237,6 +275,8 @@ class BenchCommand : public CliCommand {
   int64_t keyspace_ = 100'000;
   int64_t stall_timeout_s_ = 15;
   int64_t rate_ = 0;
+  std::string arrivals_ = "even";
+  double zipf_exponent_ = 0.0;
   bool verify_ = false;
   bool once_ = false;
 };

@@ -143,11 +143,12 @@ void Flags::required_node_id(std::string_view name, int64_t* id, std::string_vie
   flags_.back().help += " (required)";
 }
 
-void Flags::share(std::string_view name, double* value, std::string_view help) {
+void Flags::decimal(std::string_view name, double* value, double min, double max,
+                    std::string_view help) {
   Flag& flag = add(name, help, "X");
   flag.help += fmt::format(" (default: {:.1f})", *value);
-  flag.allowed = "a number from 0.0 to 1.0";
-  flag.set = [=](const std::string& text) { return read_number(text, 0.0, 1.0, value); };
+  flag.allowed = fmt::format("a number from {:.1f} to {:.1f}", min, max);
+  flag.set = [=](const std::string& text) { return read_number(text, min, max, value); };
 }
 
 void Flags::duration(std::string_view name, std::optional<std::chrono::seconds>* value,

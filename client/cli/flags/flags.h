@@ -38,8 +38,8 @@ class Flags {
   // empty if the flag is not given, so `help` must name the default.
   void duration(std::string_view name, std::optional<std::chrono::seconds>* value,
                 std::string_view help, std::string_view zero_word = "");
-  void share(std::string_view name, double* value, std::string_view help);  // 0.0 to 1.0
-  void toggle(std::string_view name, bool* value, std::string_view help);   // true if it is given
+  void decimal(std::string_view name, double* value, double min, double max, std::string_view help);
+  void toggle(std::string_view name, bool* value, std::string_view help);  // true if it is given
 
   // The error names the flag and says what is allowed.
   [[nodiscard]] Result<> parse(std::span<const std::string> args);

@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <atomic>
 #include <csignal>
 #include <nlohmann/json.hpp>
@@ -168,6 +169,54 @@ TEST(CliBench, AtARateALatencyCountsFromWhenTheBatchWasDue) {
   const CliRun run = bench(node, {"--n", "20", "--rate", "100", "--json"});
   // Nearly all other batches became due during the wait for the first one.
   EXPECT_GE(Json::parse(run.out).at("p50_ms").get<double>(), 50.0);
+}
+
+// Nine of ten connections get no reply, so the tenth must send all other batches.
+TEST(CliBench, ABatchDoesNotWaitForABusyConnectionWhileAnotherIsIdle) {
+  std::atomic<int> asked = 0;
+  FakeNode node([&asked](const Args&) { return asked++ < 9 ? silence() : ok(); });
+  const CliRun run =
+      bench(node, {"--n", "39", "--clients", "10", "--rate", "100", "--timeout_ms", "1500"});
+  EXPECT_THAT(run.out, HasSubstr("writes=30 "));
+  EXPECT_EQ(node.connections(), 10U) << "a connection that timed out sent another batch";
+}
+
+TEST(CliBench, ReportsTheBacklogOfARateThatItCannotSustain) {
+  FakeNode node([](const Args&) { return Answer{.bytes = "+OK\r\n", .delay = 50ms}; });
+  const CliRun run =
+      bench(node, {"--duration_s", "1", "--rate", "1000", "--arrivals", "random", "--json"});
+  EXPECT_GT(Json::parse(run.out).at("unsent").get<int>(), 900);
+  EXPECT_THAT(run.err, HasSubstr("could not sustain --rate 1000"));
+}
+
+TEST(CliBench, ReportsTheLatenciesOfReadsAndWritesSeparately) {
+  FakeNode node([](const Args& args) {
+    return Answer{.bytes = serve(args).bytes, .delay = args[0] == "SET" ? 20ms : 0ms};
+  });
+  const Json figures = Json::parse(bench(node, {"--n", "40", "--read_share", "0.5", "--json"}).out);
+  EXPECT_GT(figures.at("write_p50_ms").get<double>(), 19.0);
+  EXPECT_GT(figures.at("read_p50_ms").get<double>(), 0.0);
+  EXPECT_LT(figures.at("read_p50_ms").get<double>(), figures.at("write_p50_ms").get<double>());
+  node.answer_with(serve);
+  EXPECT_THAT(bench(node, {"--n", "40", "--read_share", "0.5"}).out,
+              ContainsRegex(" read_p50=.* read_p99=.* write_p50=.* write_p99="));
+}
+
+TEST(CliBench, WithZipfTheFirstKeyIsTheMostPopular) {
+  FakeNode node(serve);
+  bench(node, {"--n", "200", "--zipf", "3", "--read_share", "1"});
+  const Args first = {"GET", "bench:000000000000"};
+  EXPECT_GT(std::ranges::count(node.requests(), first), 100);  // 83 % on average
+}
+
+TEST(CliBench, RefusesInvalidDistributions) {
+  FakeNode node(serve);
+  EXPECT_THAT(bench(node, {"--arrivals", "bursts"}).err, HasSubstr("even or random, not 'bursts'"));
+  EXPECT_THAT(bench(node, {"--arrivals", "random"}).err, HasSubstr("requires --rate"));
+  EXPECT_THAT(bench(node, {"--zipf", "nan"}).err, HasSubstr("a number from 0.0 to 4.0"));
+  EXPECT_THAT(bench(node, {"--zipf", "1", "--verify"}).err,
+              HasSubstr("cannot be used with --zipf"));
+  EXPECT_TRUE(node.requests().empty());
 }
 
 // The first answer is late, and so are the answers after it.

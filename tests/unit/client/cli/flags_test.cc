@@ -21,7 +21,7 @@ Result<> parse(Values& values, const std::vector<std::string>& args) {
   flags.required_text("key", &values.key, "the key");
   flags.text("name", &values.name, "a name");
   flags.number("n", &values.n, -10, 100, "how many");
-  flags.share("part", &values.part, "a part");
+  flags.decimal("part", &values.part, 0.0, 1.0, "a part");
   flags.toggle("json", &values.json, "as JSON");
   return flags.parse(args);
 }
