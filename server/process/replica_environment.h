@@ -28,7 +28,7 @@
 
 namespace raftkv::server {
 
-class ReplicaEnvironment final : public ReplicaPorts {
+class ReplicaEnvironment final : public ReplicaPorts, public ReplicaEvents {
  public:
   // The references must outlive this object.
   ReplicaEnvironment(const Config& config, uv_loop_t* loop, PeerLoop& peer_loop,
@@ -77,15 +77,17 @@ class ReplicaEnvironment final : public ReplicaPorts {
   }
   bool files_lost() const override { return storage_.files_lost(); }
 
-  void leadership_changed(const raft::Status& status) override;
   void membership_changed(const MembershipStatus& membership,
                           const std::vector<Member>& members) override;
   void on_divergence(const DigestDifference& difference) override {
     storage_.record_difference(difference);
   }
-  void digests_undecided(raft::Index index) override;
   void cluster_is_newer(uint32_t version) override;
   void flush_applied(const Flush& flush) override;
+
+  ReplicaEvents& event_log() override { return *this; }
+  void leadership_changed(const raft::Status& status) override;
+  void digests_undecided(raft::Index index) override;
   void log_poison_recovery(const std::string& what) override;
   void log_external_replica(bool warning, const std::string& what) override;
   void messages_lost(const std::string& from, size_t subscribers) override;

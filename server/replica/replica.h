@@ -135,7 +135,16 @@ class Replica {
     return state_.databases().undo().empty() && !executor_.scripts().paused();
   }
 
-  // turn.cc
+  // The phases of end_turn(), in order (turn.cc).
+  void update_role();
+  bool resume_commands();
+  void apply_and_propose();
+  bool react_to_commits();
+  bool run_maintenance();
+  void throttle_writes();
+  void release_output();
+
+  // The steps of those phases.
   void sync_role_with_core();
   void begin_leading(raft::Term term);
   void stop_leading();

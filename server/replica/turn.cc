@@ -9,8 +9,30 @@
 
 namespace raftkv::server {
 
+// The order of the phases matters, and the comment on each phase says why. A phase that returns
+// true has work left, and needs another turn immediately.
 bool Replica::end_turn() {
-  consensus_.begin_turn();
+  consensus_.begin_turn();  // unless an input or a command has already begun the turn
+
+  update_role();
+  bool more = resume_commands();
+  apply_and_propose();
+  more |= react_to_commits();
+  more |= run_maintenance();
+  throttle_writes();
+  release_output();
+
+  RAFTKV_CHECK(consensus_.leading() || state_.databases().undo().empty(),
+               "a node that is not the leader has uncommitted changes");
+  consensus_.end_turn();
+  return more || applier_.more() || executor_.more();
+}
+
+// --- the phases ----------------------------------------------------------------------------------
+
+// Advances Raft's timers, and starts or stops leading. This comes first, so that a deposed leader
+// rolls back its uncommitted writes before any waiting command is resumed.
+void Replica::update_role() {
   // Messages that were read in this turn may have waited while the process was stopped. Leases must
   // be checked against a later time than theirs, so the clock is read again.
   consensus_.tick();
@@ -19,8 +41,15 @@ bool Replica::end_turn() {
   if (consensus_.leading() && !consensus_.is_leader()) process_ready();
   sync_role_with_core();
   members_.broadcast_memory_limit();
+}
+
+// Runs the work that no new request triggers: a paused script, the leader's own writes, blocked
+// commands and unconfirmed logins. This precedes apply_and_propose(), so that their writes and
+// reads can share this turn's log entry and ReadIndex round.
+bool Replica::resume_commands() {
   resume_script();
   state_.shard().set_disputed(gossip_.is_disputed());
+  // A command of this turn may have handed off slots, whose keys lead() starts to delete.
   release_lost_slots();
   if (consensus_.leading()) lead();
   const bool may_serve = consensus_.leading()
@@ -30,13 +59,24 @@ bool Replica::end_turn() {
   observers_.key_waits().time_out_due(monotonic_us());
   poison_recovery_.advance();
   logins_.begin_turn();
-  // Repeats while the core has output, because a commit lets the next batch of writes be proposed.
+  return more_to_serve;
+}
+
+// Applies committed entries, starts a ReadIndex round for the turn's reads, and proposes its
+// writes. Repeats while the core has output, because a commit lets the next batch be proposed.
+void Replica::apply_and_propose() {
   do {
     applier_.apply_slice();
     read_barrier_.on_applied(state_.applied_index());
     read_barrier_.start_round();
     if (consensus_.leading()) propose();
   } while (process_ready());
+}
+
+// Acts on the topology and the users as apply_and_propose() has left them. No later phase applies
+// an entry.
+bool Replica::react_to_commits() {
+  // A follower learns of a handoff only by applying it.
   release_lost_slots();
   gossip_.send();
   // Tells a leader's ACL users that the whole log is applied. Otherwise they could wait for an
@@ -44,26 +84,40 @@ bool Replica::end_turn() {
   // UINT64_MAX is reserved for the users that DeclaredSettings keeps in force beyond this point.
   if (state_.users().remembers() && executor_.is_ready_leader())
     state_.users().applied(UINT64_MAX - 1);
-  const bool confirms_logins = logins_.end_turn();
+  return logins_.end_turn();
+}
+
+// Runs periodic and background work. This follows the turn's commits, because a snapshot can begin
+// only while the dataset has no uncommitted changes.
+bool Replica::run_maintenance() {
   versions_.advance();
   synchronize_clock();
-  const bool more_in_background = work_in_background();
+  return work_in_background();
+}
+
+// Decides whether new writes must wait, and rolls back writes whose commit has stalled. This
+// follows run_maintenance(), so that writes do not wait for a snapshot that has just begun.
+void Replica::throttle_writes() {
   replay_lag_.advance();
-  // A series of changes of users must not keep ahead of the followers' acknowledgements.
+  // A series of ACL changes must not outrun the followers' acknowledgements.
   executor_.hold_writes(defragmenter_.holds_writes() || replay_lag_.holds_writes() ||
                         access_.has_unannounced_change());
   executor_.end_turn();
+}
+
+// Releases the replies and messages that waited for a commit or a ReadIndex round, and wakes
+// waiting sessions. This comes last, when all commits and rollbacks of the turn are known.
+void Replica::release_output() {
+  // The feed must see a snapshot that began in this turn before another command runs.
   feed_.end_turn(executor_.is_ready_leader());
+  // Invalidations are queued behind the gates, and published messages emerge from them.
   observers_.end_turn({.batch = batches_.newest()});
   gates_.release();
   pub_sub_.end_turn();
   resume_waiting();
-  RAFTKV_CHECK(consensus_.leading() || state_.databases().undo().empty(),
-               "a node that does not lead has only committed state");
-  consensus_.end_turn();
-  return more_in_background || more_to_serve || confirms_logins || applier_.more() ||
-         executor_.more();
 }
+
+// --- the steps of the phases ---------------------------------------------------------------------
 
 // Adopts the core's membership and role.
 void Replica::sync_role_with_core() {
@@ -72,7 +126,7 @@ void Replica::sync_role_with_core() {
   if (term == consensus_.leading_term()) return;
   if (consensus_.leading()) stop_leading();
   if (term != 0) begin_leading(term);
-  consensus_.ports().leadership_changed(consensus_.status());
+  consensus_.events().leadership_changed(consensus_.status());
 }
 
 void Replica::begin_leading(raft::Term term) {
@@ -139,7 +193,7 @@ void Replica::synchronize_clock() {
   clock_sync_.advance();
   const std::optional<ClockReset>& reset = clock_sync_.due_reset();
   if (!reset || !executor_.may_write_unasked() || executor_.propose_barrier(*reset) == 0) return;
-  consensus_.ports().log_clock_reset(state_.unix_epoch() - reset->unix_epoch);
+  consensus_.events().log_clock_reset(state_.unix_epoch() - reset->unix_epoch);
 }
 
 // Does a slice of the snapshot, of the digest, and of freeing and defragmenting memory, and

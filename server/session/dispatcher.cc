@@ -27,20 +27,39 @@ bool needs_latest_users(const CommandSpec& spec) {
 
 }  // namespace
 
+// After Execution::kWait the caller presents the same command again. Unless the command has already
+// started, it then passes all checks again, because the node's state may have changed.
 Execution Dispatcher::execute(Args args) {
   Replica& replica = context_.replica;
   replica.consensus().begin_turn();
-  if (data_commands_.deferred() || handlers_.waiting_command() != nullptr)
-    return continue_command(args);
-  if (ReplicaLink* link = handlers_.link()) [[unlikely]] {
-    link->on_command(args);
-    return Execution::kDone;
-  }
+
+  // Can this connection start a new command?
+  if (has_command_in_progress()) return continue_command(args);
+  if (handlers_.link() != nullptr) [[unlikely]]
+    return pass_to_replica_link(args);
   if (context_.replies.may_roll_back_connection()) return context_.wait.begin(WaitReason::kDrained);
   if (must_disconnect()) return context_.close_unanswered();
+
+  // May the command run on this node, and may it run now?
   const Verdict verdict = Admission(replica).admit(context_.client, args);
   if (!verdict.error.empty()) return verdict.denial ? deny(verdict, args) : reject(verdict, args);
+  if (const std::optional<Execution> handled = intercept(verdict, args)) return *handled;
+
+  // Queue it in the open transaction, or run it.
+  if (context_.multi.active() && !(verdict.spec->flags & kNotQueuedInMulti))
+    return transaction_.queue(verdict, args);
+  if (replica.monitors().any()) [[unlikely]]
+    return run_monitored(verdict, args);
+  return run(verdict, args);
+}
+
+// Handles the rare cases in which an admitted command is delayed, forwarded, rewritten or refused.
+// Returns nothing if the command takes the normal path.
+inline std::optional<Execution> Dispatcher::intercept(const Verdict& verdict, Args args) {
+  Replica& replica = context_.replica;
   const CommandSpec& spec = *verdict.spec;
+
+  // This node cannot run the command, or not yet.
   if (verdict.awaits_handoff) [[unlikely]]
     return context_.wait.begin(WaitReason::kHandoff);
   if (verdict.route == Route::kForward) [[unlikely]]
@@ -50,29 +69,22 @@ Execution Dispatcher::execute(Args args) {
     if (pause != WaitReason::kNone) return context_.wait.begin(pause);
   }
   if (replica.access().may_lack_changes()) [[unlikely]] {
-    if (const std::optional<Execution> held = await_latest_users(spec, args)) return *held;
+    if (const std::optional<Execution> held = await_latest_users(spec, args)) return held;
   }
-  if (is_publish(spec) || (context_.requester.scripts_publish && spec.runs_script())) {
-    if (replica.pub_sub().full()) return context_.wait.begin(WaitReason::kBus);
-  }
+  const bool may_publish =
+      is_publish(spec) || (context_.requester.scripts_publish && spec.runs_script());
+  if (may_publish && replica.pub_sub().full()) return context_.wait.begin(WaitReason::kBus);
+
+  // The command may change the whole cluster. These cases have effects, so they follow the waits.
   if (is_config_set(spec)) [[unlikely]] {
-    if (const auto setting = shared_setting_of(args)) return set_shared(spec, args, *setting);
-    if (const auto words = acl::setuser_for_requirepass(args, replica.state().users())) {
-      return execute(std::vector<std::string_view>(words->begin(), words->end()));
-    }
+    if (const std::optional<Execution> rewritten = rewrite_config_set(spec, args)) return rewritten;
   }
   if (changes_shared_state(spec)) [[unlikely]] {
-    if (const std::optional<Execution> shared = share_change(spec, args)) return *shared;
+    if (const std::optional<Execution> shared = share_change(spec, args)) return shared;
   }
-  if (changes_topology(spec)) [[unlikely]] {
-    if (const std::optional<Execution> held = guard_topology(spec, args)) return *held;
-  }
-  if (context_.multi.active() && !(spec.flags & kNotQueuedInMulti)) {
-    return transaction_.queue(verdict, args);
-  }
-  if (replica.monitors().any()) [[unlikely]]
-    return run_monitored(verdict, args);
-  return run(verdict, args);
+  if (changes_topology(spec)) [[unlikely]]
+    return guard_topology(spec, args);
+  return std::nullopt;
 }
 
 Execution Dispatcher::continue_command(Args args) {
@@ -82,6 +94,12 @@ Execution Dispatcher::continue_command(Args args) {
     return Execution::kWait;
   data_commands_.end_deferred();
   return must_disconnect() ? context_.close_unanswered() : Execution::kDone;
+}
+
+// The connection belongs to an external replica or a mover, whose link handles all its commands.
+Execution Dispatcher::pass_to_replica_link(Args args) {
+  handlers_.link()->on_command(args);
+  return Execution::kDone;
 }
 
 // A client of the standalone port must be connected to the leader.
@@ -107,6 +125,15 @@ WaitReason Dispatcher::pause_for(const CommandSpec& spec, Args args) const {
     });
   }
   return any ? WaitReason::kWritePause : WaitReason::kNone;
+}
+
+// Executes a CONFIG SET of replicated state as the equivalent write. Returns nothing if it changes
+// only this node.
+std::optional<Execution> Dispatcher::rewrite_config_set(const CommandSpec& spec, Args args) {
+  if (const auto setting = shared_setting_of(args)) return set_shared(spec, args, *setting);
+  if (const auto words = acl::setuser_for_requirepass(args, context_.replica.state().users()))
+    return execute(std::vector<std::string_view>(words->begin(), words->end()));
+  return std::nullopt;
 }
 
 // A CONFIG SET that names shared settings runs as `setting`, a write. The settings of this node in

@@ -27,9 +27,18 @@ class Dispatcher {
   Execution execute(Args args);
 
  private:
+  bool has_command_in_progress() const {
+    return data_commands_.deferred() || handlers_.waiting_command() != nullptr;
+  }
   Execution continue_command(Args args);
+  Execution pass_to_replica_link(Args args);
   bool must_disconnect() const;
+
+  // Inlined, because every command passes through its tests.
+  [[gnu::always_inline]] inline std::optional<Execution> intercept(const Verdict& verdict,
+                                                                   Args args);
   WaitReason pause_for(const CommandSpec& spec, Args args) const;
+  std::optional<Execution> rewrite_config_set(const CommandSpec& spec, Args args);
   Execution set_shared(const CommandSpec& spec, Args args, Args setting);
   std::optional<Execution> share_change(const CommandSpec& spec, Args args);
   Execution forward_to_leader(const CommandSpec& spec, Args args);

@@ -98,7 +98,7 @@ struct History {
   }
 };
 
-class DiskNode final : public server::ReplicaPorts {
+class DiskNode final : public server::ReplicaPorts, public server::ReplicaEvents {
  public:
   DiskNode(const History& history, std::string directory,
            std::function<void(raft::Index)> on_acknowledged = {})
@@ -241,7 +241,7 @@ class DiskNode final : public server::ReplicaPorts {
   void persist(raft::DiskWrite persist) override { writing_.push_back(std::move(persist)); }
   raft::MonotonicUs now_monotonic_us() override { return 1'000'000; }
   uint64_t now_wall_us() override { return 1'767'225'600'000'000; }
-  void leadership_changed(const raft::Status&) override {}
+  server::ReplicaEvents& event_log() override { return *this; }
   void membership_changed(const server::MembershipStatus&,
                           const std::vector<server::Member>&) override {}
   void load_snapshot(const raft::SnapshotMeta& meta) override { service_.load(meta); }

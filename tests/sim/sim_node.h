@@ -102,7 +102,7 @@ class WatchedLog final : public storage::MemoryLogStore {
   mutable std::vector<raft::Index> reads;
 };
 
-class SimNode final : public server::ReplicaPorts {
+class SimNode final : public server::ReplicaPorts, public server::ReplicaEvents {
  public:
   using Send = std::function<void(raft::Message)>;
   using SendSnapshot = std::function<void(SnapshotTransfer)>;
@@ -267,6 +267,7 @@ class SimNode final : public server::ReplicaPorts {
   void persist(raft::DiskWrite persist) override;
   raft::MonotonicUs now_monotonic_us() override;
   uint64_t now_wall_us() override;
+  server::ReplicaEvents& event_log() override { return *this; }
   void leadership_changed(const raft::Status& status) override;
   void membership_changed(const server::MembershipStatus& membership,
                           const std::vector<server::Member>& members) override;

@@ -34,7 +34,7 @@ inline constexpr char kTooMuchData[] =
     "-OOM command not allowed when used memory > 'maxmemory'. The command was rolled back "
     "because it would have greatly exceeded the limit\r\n";
 
-class OneNode final : public server::ReplicaPorts {
+class OneNode final : public server::ReplicaPorts, public server::ReplicaEvents {
  public:
   // After this the node leads a cluster of so many voters, itself included.
   explicit OneNode(server::ReplicaOptions options = {}, size_t voters = 1) {
@@ -280,7 +280,7 @@ class OneNode final : public server::ReplicaPorts {
   std::string refusal;
   raft::MonotonicUs now_monotonic_us() override { return monotonic_us_ += us_per_clock_reading; }
   uint64_t now_wall_us() override { return static_cast<uint64_t>(wall_us_); }
-  void leadership_changed(const raft::Status&) override {}
+  server::ReplicaEvents& event_log() override { return *this; }
   void send_snapshot(raft::NodeId to, const raft::SnapshotMeta&) override {
     snapshots_wanted.push_back(to);
   }

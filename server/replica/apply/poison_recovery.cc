@@ -11,7 +11,7 @@ void PoisonRecovery::advance() {
   const CommandPosition command = poison_vote_.command();
   if (poison_vote_.scan_for_decision(log_reader_, std::min(status.commit, status.durable))) {
     skip_proposed_in_term_ = 0;
-    consensus_.ports().log_poison_recovery(
+    consensus_.events().log_poison_recovery(
         fmt::format("all members agreed to skip command {} of entry {}; this node has skipped it "
                     "and is continuing",
                     command.ordinal, command.index));
@@ -36,7 +36,7 @@ void PoisonRecovery::on_message(raft::NodeId from, const PoisonVote::Message& me
     if (std::ranges::binary_search(members_.in_force().learners, from)) return;
     if (consensus_.leading()) leadership_.transfer(from);
     if (!poison_vote_.record_applied(from)) return;
-    consensus_.ports().log_poison_recovery(
+    consensus_.events().log_poison_recovery(
         fmt::format("node {} has already applied command {} of entry {}, so the command will not "
                     "be skipped; this node will resync from that node",
                     from, command.ordinal, command.index));
@@ -59,7 +59,7 @@ void PoisonRecovery::on_waiting(raft::NodeId from, const CommandPosition& comman
     // complete up to there.
     if (!dataset_.loading() || (waits && !dataset_.diverged())) offer_own_data(from, command);
   } else if (waits && poison_vote_.record_waiting(from, command, consensus_.monotonic_us())) {
-    consensus_.ports().log_poison_recovery(fmt::format(
+    consensus_.events().log_poison_recovery(fmt::format(
         "node {} is waiting to skip command {}:{}, but this node is waiting to skip command {}:{}; "
         "if this persists, list both commands in --skip_command and restart all nodes",
         from, command.index, command.ordinal, poison_vote_.command().index,

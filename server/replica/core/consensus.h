@@ -41,6 +41,7 @@ class Consensus {
   raft::NodeId id() const { return options_.raft.id; }
   const ReplicaOptions& options() const { return options_; }
   ReplicaPorts& ports() const { return ports_; }
+  ReplicaEvents& events() const { return ports_.event_log(); }
 
   // The term in which the main thread acts as leader; 0 if it does not. Lags behind the Raft core
   // until Replica adopts the core's role, because a change of role must answer all waiting

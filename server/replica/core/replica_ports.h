@@ -15,6 +15,7 @@
 #include "server/command/core/command.h"
 #include "server/command/core/host.h"
 #include "server/replica/core/remote_server.h"
+#include "server/replica/core/replica_events.h"
 #include "server/replica/format/digest_codec.h"
 #include "server/replica/format/flush.h"
 
@@ -63,8 +64,7 @@ class ReplicaPorts {
   virtual std::shared_ptr<RemoteServer> connect_to(const RemoteServer::Target&) { return nullptr; }
   virtual raft::MonotonicUs now_monotonic_us() = 0;
   virtual uint64_t now_wall_us() = 0;
-  // For the event log: this node became leader, or lost leadership.
-  virtual void leadership_changed(const raft::Status& status) = 0;
+  virtual ReplicaEvents& event_log() = 0;
   // Called in the first turn, when the membership changes (before anything is sent to the new
   // members), and when it is committed.
   virtual void membership_changed(const MembershipStatus& status,
@@ -84,31 +84,9 @@ class ReplicaPorts {
   virtual void cluster_is_newer(uint32_t version) {
     die("this host does not support cluster version " + std::to_string(version));
   }
-  // For the event log: progress of --skip_command.
-  virtual void log_poison_recovery(const std::string& what) { (void)what; }
-  // For the event log: messages that were published on `from` ("node 2") did not arrive, and
-  // `subscribers` clients were disconnected.
-  virtual void messages_lost(const std::string& from, size_t subscribers) {
-    (void)from, (void)subscribers;
-  }
-  // For the event log: what has happened to an external replica.
-  virtual void log_external_replica(bool warning, const std::string& what) {
-    (void)warning, (void)what;
-  }
-  // For the event log: the time ceiling has stopped the command of this client.
-  virtual void command_timed_out(const ClientState& client) { (void)client; }
-  // For the event log: this leader has proposed to move the cluster's Unix time by itself.
-  virtual void log_clock_reset(int64_t /*forward_ms*/) {}
-  // For the event log: a rule of a change stream was accepted, but is probably a mistake.
-  virtual void log_change_rule_warning(const std::string& /*what*/) {}
-  // For the event log: a script has called redis.log(). Levels go from 0 (debug) to 3 (warning).
-  virtual void log_script_message(int level, std::string_view text) { (void)level, (void)text; }
   // Reports that this node has applied an entry with FLUSHALL or FLUSHDB. Called before any
   // snapshot of the flushed data begins.
   virtual void flush_applied(const Flush& flush) { (void)flush; }
-  // For the event log: no majority of the voters has equal datasets. Nobody knows which one is
-  // right, so all replicas go on.
-  virtual void digests_undecided(raft::Index index) = 0;
 
  private:
   mutable Mutex consensus_lock_;

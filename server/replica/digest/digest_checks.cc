@@ -37,7 +37,7 @@ void DigestChecks::apply(raft::Index index, const DigestCheck& check) {
 void DigestChecks::apply(const DigestVerdict& verdict) {
   scanner_.decided(verdict, consensus_.ports().now_wall_us());
   poll_.end(verdict.index);
-  if (!verdict.digest) consensus_.ports().digests_undecided(verdict.index);
+  if (!verdict.digest) consensus_.events().digests_undecided(verdict.index);
   check_divergence();
 }
 

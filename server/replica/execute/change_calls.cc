@@ -123,7 +123,7 @@ void Item::change_rule(const CommandSpec& spec, Args args, uint32_t database,
   if (!wrote()) return;
   audit(acl::Audit::describe(requester_->client, spec, args));
   if (const std::string warning = change_rule_warning(rule, old); !warning.empty())
-    observers_.defer([this, warning] { consensus_.ports().log_change_rule_warning(warning); });
+    observers_.defer([this, warning] { consensus_.events().log_change_rule_warning(warning); });
   ChangeWriter writer(*this, state_, rule);
   if (sets && existed) writer.trim();  // for a lower MAXBYTES, or the end of KEEP
   // Readers resynchronize after a `start`, which a change of the limit must not force upon them.

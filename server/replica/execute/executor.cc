@@ -125,7 +125,7 @@ Outcome Executor::end() {
   } else if (item_.timed_out()) {
     // The error shows no data, so it waits for nothing. If this node has lost its leadership
     // meanwhile, a redirect would take its place, and the next leader would get the command.
-    consensus_.ports().command_timed_out(requester_->client);
+    consensus_.events().command_timed_out(requester_->client);
   } else if (item_.view() == View::Kind::kExecuted && item_.used_data()) {
     data::UndoLog& undo = state_.databases().undo();
     const auto seen =

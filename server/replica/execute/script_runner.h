@@ -89,7 +89,7 @@ class ScriptRunner final : private lua::ScriptHost {
   bool permits(Args args) override;
   lua::Dialect dialect() const override;
   void log(int level, std::string_view text) override {
-    consensus_.ports().log_script_message(level, text);
+    consensus_.events().log_script_message(level, text);
   }
   std::string validate_call(const CommandSpec* spec, Args args);
   void count_if_shards_would_break(const CommandSpec& spec, Args args);

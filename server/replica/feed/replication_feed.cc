@@ -109,7 +109,7 @@ Result<ReplicaLink*> ReplicationFeed::attach(ReplicaLink::Connection connection,
     replica.may_lack.clear();
   }
   if (!offset && has_offsets && args[1] != "?") ++stats.refused_partial_syncs;
-  consensus_.ports().log_external_replica(
+  consensus_.events().log_external_replica(
       false, fmt::format("external replica {} {}", attached.name(),
                          offset ? "is resuming from its offset (partial resync)"
                                 : "is starting a full resync"));
@@ -157,7 +157,7 @@ std::string ReplicationFeed::validate_full_sync(const ReplicaLink& link) {
   if (state_.databases().fields_with_expiry() == 0 || !obstacle.stops(link.handshake())) return "";
   obstacle.key.clear();
   if (!std::exchange(replica.dropped_for, obstacle)) {
-    consensus_.ports().log_external_replica(
+    consensus_.events().log_external_replica(
         true, fmt::format("external replica {} was refused: {}", link.name(), obstacle.reason));
   }
   return "ERR " + obstacle.reason;
@@ -183,7 +183,7 @@ std::optional<uint64_t> ReplicationFeed::resumable_offset(Args args,
 
 void ReplicationFeed::detach(const ReplicaLink& link) {
   if (is_open_link(link) && !link.is_mover()) {
-    consensus_.ports().log_external_replica(
+    consensus_.events().log_external_replica(
         false, fmt::format("external replica {} disconnected", link.name()));
   }
   if (link.tests_version()) {
@@ -197,7 +197,7 @@ void ReplicationFeed::detach(const ReplicaLink& link) {
 
 void ReplicationFeed::drop(ReplicaLink& link, const ReplicationObstacle& obstacle) {
   if (link.is_mover()) return link.end("ERR " + obstacle.reason);  // which it shows to the operator
-  consensus_.ports().log_external_replica(
+  consensus_.events().log_external_replica(
       true, fmt::format("external replica {} was dropped: {}", link.name(), obstacle.reason));
   link.end("ERR " + obstacle.text_with_key());
   if (!link.handshake().rdb_only) back_off(link, obstacle);
@@ -234,7 +234,7 @@ void ReplicationFeed::report_missing_data(ReplicaLink& link) {
     const bool certain = effect == Effect::kLacks;
     if (certain ? replica.lacks.emplace(kind, obstacle.reason).second
                 : replica.may_lack.insert(kind).second) {
-      consensus_.ports().log_external_replica(
+      consensus_.events().log_external_replica(
           certain,
           fmt::format("external replica {} {}: {}", link.name(),
                       certain ? "is missing data"
@@ -283,7 +283,7 @@ void ReplicationFeed::stop() {
   for (ReplicaLink& link : links_) {
     if (!is_open_link(link)) continue;
     if (!link.is_mover()) {
-      consensus_.ports().log_external_replica(
+      consensus_.events().log_external_replica(
           false, fmt::format("external replica {} must resync", link.name()));
     }
     link.end("ERR the leader has changed or its clock was adjusted; reconnect to resync");

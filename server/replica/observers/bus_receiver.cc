@@ -67,7 +67,7 @@ void BusReceiver::give_up(raft::NodeId id, Sender& sender) {
 
 void BusReceiver::report_loss(raft::NodeId from) {
   const size_t subscribers = subscriptions_.disconnect_all();
-  if (subscribers != 0) consensus_.ports().messages_lost(route_.name(from), subscribers);
+  if (subscribers != 0) consensus_.events().messages_lost(route_.name(from), subscribers);
 }
 
 void BusReceiver::acknowledge() {

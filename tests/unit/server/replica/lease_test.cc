@@ -15,7 +15,9 @@ namespace raftkv {
 namespace {
 
 // Member 1 of three. The other two agree to everything at once, until the test silences them.
-class Member final : public server::ReplicaPorts, public server::SessionOwner {
+class Member final : public server::ReplicaPorts,
+                     public server::ReplicaEvents,
+                     public server::SessionOwner {
  public:
   Member() {
     server::ReplicaOptions options;
@@ -104,10 +106,9 @@ class Member final : public server::ReplicaPorts, public server::SessionOwner {
   }
   raft::MonotonicUs now_monotonic_us() override { return now_us_; }
   uint64_t now_wall_us() override { return now_us_; }
-  void leadership_changed(const raft::Status&) override {}
+  server::ReplicaEvents& event_log() override { return *this; }
   void send_snapshot(raft::NodeId, const raft::SnapshotMeta&) override {}
   void on_divergence(const server::DigestDifference&) override {}
-  void digests_undecided(raft::Index) override {}
   void membership_changed(const server::MembershipStatus&,
                           const std::vector<server::Member>&) override {}
   void output_ready() override {}
