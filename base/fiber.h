@@ -46,7 +46,7 @@ class Fiber {
 
   // Runs `work` until it ends or calls yield(). No exception may leave it.
   void start(std::function<void()> work) {
-    RAFTKV_CHECK(!paused(), "a fiber runs one piece of work at a time");
+    RAFTKV_CHECK(!paused(), "work was started on a fiber that is paused");
     if (stack_ == nullptr) create();
     work_ = std::move(work);
     resume();
@@ -72,7 +72,7 @@ class Fiber {
     stack_ = mmap(nullptr, kStackBytes, PROT_READ | PROT_WRITE,
                   MAP_PRIVATE | MAP_ANONYMOUS | MAP_STACK, -1, 0);
     RAFTKV_CHECK(stack_ != MAP_FAILED && mprotect(stack_, kGuardBytes, PROT_NONE) == 0,
-                 "there is no memory for the stack of a fiber");
+                 "could not allocate a fiber's stack");
 #ifdef __SANITIZE_ADDRESS__
     other_stack_ = stack_;
     other_stack_bytes_ = kStackBytes;

@@ -26,7 +26,7 @@ class Mutex {
   }
   void assert_held() const {
     RAFTKV_CHECK(owner_.load(std::memory_order_relaxed) == std::this_thread::get_id(),
-                 "the caller holds the lock");
+                 "the calling thread does not hold the lock");
   }
 
  private:

@@ -17,7 +17,7 @@ void put_ids(const std::vector<NodeId>& ids, std::string& out) {
 
 void put_membership(const Membership& membership, std::string& out) {
   const auto valid = validate_membership(membership);
-  RAFTKV_CHECK(valid, "encoding " + valid.error().text);
+  RAFTKV_CHECK(valid, "cannot encode an invalid membership: " + valid.error().text);
   put_flags(out, membership.joint(), false);
   put_ids(membership.voters, out);
   if (membership.joint()) put_ids(membership.outgoing_voters, out);

@@ -18,15 +18,16 @@ Core::Core(Options options_in, const RecoveredState& recovered, const LogReader&
       now(now_in),
       snapshot_(recovered.snapshot),
       lost_log_end_{recovered.lost_term, recovered.repair_until} {
-  RAFTKV_CHECK(options.id != 0, "0 is not a node");
+  RAFTKV_CHECK(options.id != 0, "the node ID is 0");
   RAFTKV_CHECK(options.heartbeat_us > 0 && options.heartbeat_us < options.election_timeout_us,
-               "a heartbeat must come before the election timeout");
-  RAFTKV_CHECK(options.clock_drift_percent < 100, "a clock drift of 100 % leaves no lease");
+               "the heartbeat interval is 0, or not below the election timeout");
+  RAFTKV_CHECK(options.clock_drift_percent < 100,
+               "the clock drift is 100% or more, which leaves no lease");
   RAFTKV_CHECK(options.lease_us <= options.election_timeout_us,
-               "a restarted node waits only for an election timeout");
+               "the lease is longer than the election timeout");
   RAFTKV_CHECK(options.inflight_messages_max > 0 && options.inflight_bytes_max > 0 &&
                    options.append_bytes_max > 0 && options.apply_bytes_max > 0,
-               "a window of size 0 lets nothing through");
+               "a replication or apply limit is 0");
   RAFTKV_CHECK(log.last_term() <= hard.term, "the log has term " + std::to_string(log.last_term()) +
                                                  ", the hard state only " +
                                                  std::to_string(hard.term));

@@ -47,7 +47,7 @@ void Election::on_vote_durable() {
 
 void Election::become_follower(Term term, NodeId leader) {
   RAFTKV_CHECK(term >= core_.hard.term, "term " + std::to_string(core_.hard.term) +
-                                            " can't fall back to " + std::to_string(term));
+                                            " would fall back to " + std::to_string(term));
   if (term > core_.hard.term) {
     core_.hard.term = term;
     core_.hard.vote = 0;

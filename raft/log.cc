@@ -21,9 +21,9 @@ Log::Log(const RecoveredState& recovered, const LogReader& reader)
       tail_first_(recovered.last_index + 1),
       last_index_(recovered.last_index),
       last_time_us_(recovered.last_time_us) {
-  RAFTKV_CHECK(
-      recovered.first_index >= 1 && last_index_ >= base_index_,
-      "a log from " + std::to_string(recovered.first_index) + " to " + std::to_string(last_index_));
+  RAFTKV_CHECK(recovered.first_index >= 1 && last_index_ >= base_index_,
+               "the recovered log has the invalid range " + std::to_string(recovered.first_index) +
+                   " to " + std::to_string(last_index_));
   RAFTKV_CHECK((base_index_ == 0) == (base_term_ == 0),
                "the log begins after " + to_text(base_index_, base_term_));
   RAFTKV_CHECK(term_starts_.empty() == (last_index_ == base_index_),

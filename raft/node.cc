@@ -335,7 +335,7 @@ void Node::peer_down(NodeId peer) {
 std::expected<Index, ProposeError> Node::propose(Payload payload, uint64_t time_us,
                                                  EntryKind kind) {
   RAFTKV_CHECK(kind == EntryKind::kCommands || kind == EntryKind::kInternal,
-               "only commands and the host's entries are proposed");
+               "the host proposed an entry of a kind that is reserved for Raft");
   if (!impl_->leadership) return std::unexpected(ProposeError::kNotLeader);
   return impl_->leadership->propose(std::move(payload), time_us, kind);
 }

@@ -25,14 +25,16 @@ bool Progress::wants_append(Index last) const {
 void Progress::append_sent(Index last, size_t bytes) {
   RAFTKV_CHECK(last + 1 >= next_,
                "an Append up to " + std::to_string(last) + " ends before " + std::to_string(next_));
-  RAFTKV_CHECK(mode_ != Mode::kSnapshot, "an Append to a follower that waits for a snapshot");
+  RAFTKV_CHECK(mode_ != Mode::kSnapshot,
+               "an Append was sent to a follower that waits for a snapshot");
   if (mode_ == Mode::kProbe) {
     // `next` stays where the logs may agree; the reply says what the follower has taken.
     probe_outstanding_ = true;
     return;
   }
   if (last + 1 == next_) return;
-  RAFTKV_CHECK(inflight_count_ < inflight_.size(), "the window is full");
+  RAFTKV_CHECK(inflight_count_ < inflight_.size(),
+               "an Append was sent although the in-flight window is full");
   inflight_[(inflight_head_ + inflight_count_) % inflight_.size()] = {last, bytes};
   inflight_count_++;
   inflight_bytes_ += bytes;

@@ -301,7 +301,7 @@ Topology ShardRecord::merged_with(const Topology& other, uint32_t sender) const 
     if (!merged.is_live(owner.shard)) merged.shards[owner.shard] = topology.shards.at(owner.shard);
   }
   RAFTKV_CHECK((owned() - merged.slots.slots_of(number)).empty(),
-               "only its own handoff takes a slot from a shard");
+               "merging a topology took a slot from a shard without a handoff");
   return merged;
 }
 

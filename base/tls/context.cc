@@ -265,7 +265,7 @@ Result<Context> Context::make(const Credentials& credentials, const Algorithms& 
   Context made;
   made.context_.reset(SSL_CTX_new(TLS_method()), SSL_CTX_free);
   SSL_CTX* const context = made.context_.get();
-  RAFTKV_CHECK(context != nullptr, "OpenSSL makes a context");
+  RAFTKV_CHECK(context != nullptr, "could not allocate a TLS context");
   set_context_options(context);
   RAFTKV_TRY(use_algorithms(context, algorithms));
   if (!credentials.certificate.name.empty()) {
@@ -280,7 +280,7 @@ Result<Context> Context::make(const Credentials& credentials, const Algorithms& 
 }
 
 Result<Context> Context::for_server(const Credentials& credentials, const Algorithms& algorithms) {
-  RAFTKV_CHECK(!credentials.certificate.name.empty(), "a server has a certificate");
+  RAFTKV_CHECK(!credentials.certificate.name.empty(), "a TLS server has no certificate");
   auto made = make(credentials, algorithms);
   if (made) std::tie(made->chain_expiry_, made->any_expiry_) = find_expiries(credentials);
   return made;
@@ -308,7 +308,7 @@ Context Context::self_signed() {
   // The leader encrypts each write once for each follower. AES-256 would take longer, and be no
   // stronger than the key exchange.
   auto made = make({}, {.protocols = "TLSv1.3", .ciphersuites = "TLS_AES_128_GCM_SHA256"});
-  RAFTKV_CHECK(made.has_value(), "OpenSSL has TLS 1.3");
+  RAFTKV_CHECK(made.has_value(), "could not create a TLS 1.3 context");
   // Nodes have few connections, which are rarely idle. So these keep their buffers.
   SSL_CTX_clear_mode(made->context_.get(), SSL_MODE_RELEASE_BUFFERS);
   const Key key(EVP_PKEY_Q_keygen(nullptr, nullptr, "EC", "P-256"));
@@ -319,7 +319,7 @@ Context Context::self_signed() {
       X509_gmtime_adj(X509_getm_notAfter(own), 0) != nullptr &&
       X509_set_pubkey(own, key.get()) == 1 && X509_sign(own, key.get(), EVP_sha256()) > 0 &&
       SSL_CTX_use_cert_and_key(made->context_.get(), own, key.get(), nullptr, 1) == 1;
-  RAFTKV_CHECK(done, "OpenSSL makes a key and a certificate");
+  RAFTKV_CHECK(done, "could not generate a TLS key and certificate");
   return *made;
 }
 

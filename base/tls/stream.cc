@@ -328,7 +328,7 @@ std::string Stream::channel_binding() const {
   const int done =
       SSL_export_keying_material(ssl_, reinterpret_cast<unsigned char*>(bytes.data()), bytes.size(),
                                  kLabel.data(), kLabel.size(), nullptr, 0, 0);
-  RAFTKV_CHECK(done == 1, "the handshake is over");
+  RAFTKV_CHECK(done == 1, "the TLS handshake is not complete");
   return bytes;
 }
 

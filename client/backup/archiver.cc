@@ -81,10 +81,12 @@ class Archiver {
   bool is_ending() const { return state_ >= State::kStopping; }
 
   void enter(State state) {
-    RAFTKV_CHECK(!is_ending() || state > state_, "an archiver that has begun to end never resumes");
+    RAFTKV_CHECK(!is_ending() || state > state_,
+                 "the archiver resumed after it began to shut down");
     RAFTKV_CHECK(state != State::kCopying || state_ == State::kConnecting,
-                 "entries are copied only from a node whose log continues the archive");
-    RAFTKV_CHECK(state < State::kDraining || !snapshot_.is_running(), "a snapshot is under way");
+                 "copying began without checking that the node's log continues the archive");
+    RAFTKV_CHECK(state < State::kDraining || !snapshot_.is_running(),
+                 "the archiver is draining while a snapshot is still running");
     if (state != State::kCopying) source_.reset();
     state_ = state;
   }
@@ -153,7 +155,8 @@ class Archiver {
       failure_ = last.problem;
       return;
     }
-    RAFTKV_CHECK(last.chain && !last.chain->broken, "a check names the problem of a broken chain");
+    RAFTKV_CHECK(last.chain && !last.chain->broken,
+                 "a missing or broken archive chain was not reported as a problem");
     if (!last.report_error.empty()) plan_.notify(kCantRecord + last.report_error);
     if (!last.removal_obstacle.empty()) plan_.notify(last.removal_obstacle);
     outcome_.archive = destination_->location().text();
@@ -303,7 +306,7 @@ class Archiver {
       if (!entry) return source_error(node_, entry.error().text);
       last = *entry;
     }
-    RAFTKV_CHECK(next_ > last_.index, "the archive is written in the order of the log");
+    RAFTKV_CHECK(next_ > last_.index, "entries would be archived out of log order");
     if (auto added = destination_->append(part.records, next_, last.index); !added) {
       on_archive_error(added.error());
       return {};

@@ -73,7 +73,7 @@ class BackgroundJob {
   // True from start() until take() has returned the result.
   bool is_running() const { return ended_.valid(); }
   void start(BackupPorts& ports, std::function<T()> work) {
-    RAFTKV_CHECK(!is_running(), "a job runs once at a time");
+    RAFTKV_CHECK(!is_running(), "a backup job was started while it was still running");
     ended_ = ports.start_thread([this, work = std::move(work)] { result_ = work(); });
   }
   std::optional<T> take() {

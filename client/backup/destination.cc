@@ -22,13 +22,15 @@ Destination::Destination(const BackupPlan& plan, BackupPorts& ports, BackupPorts
       spool_(std::move(spool)),
       shard_id_(shard_id),
       checker_(plan, ports, archive_, spool_, shard_id) {
-  RAFTKV_CHECK(location().is_remote() == (spool_ != nullptr), "only a remote archive has a spool");
+  RAFTKV_CHECK(location().is_remote() == (spool_ != nullptr),
+               "a remote archive has no spool, or a local archive has one");
 }
 
 // --- writing ---
 
 Result<raft::Entry> Destination::open() {
-  RAFTKV_CHECK(state_ == State::kNeverOpened || state_ == State::kClosed, "it is not closed");
+  RAFTKV_CHECK(state_ == State::kNeverOpened || state_ == State::kClosed,
+               "the archive is already open");
   writer_.reset();  // it has the lock
   const auto parent = RAFTKV_TRY(ports_.open_files(plan_.location));
   const auto outer = RAFTKV_TRY(parent->list());
@@ -56,7 +58,7 @@ void Destination::close() {
 }
 
 storage::ArchiveOutput& Destination::writer() {
-  RAFTKV_CHECK(state_ == State::kOpen, "a writer that has failed is not used again");
+  RAFTKV_CHECK(state_ == State::kOpen, "the archive writer was used while the archive is not open");
   return *writer_;
 }
 
@@ -117,7 +119,7 @@ void Destination::snapshot_stored(const StoredPart& snapshot) {
 }
 
 Result<> Destination::poll() {
-  RAFTKV_CHECK(state_ != State::kDraining, "only drain() starts work at the end");
+  RAFTKV_CHECK(state_ != State::kDraining, "new work was started while the archive is draining");
   const auto now = ports_.now();
   const bool is_open = state_ == State::kOpen;
   finish_upload();
@@ -231,7 +233,7 @@ bool Destination::finish_upload() {
 }
 
 void Destination::start_check() {
-  RAFTKV_CHECK(may_report(), "only an archiver that has had the archive speaks for it");
+  RAFTKV_CHECK(may_report(), "an archiver reported on an archive that it has not held");
   check_due_ = false;
   CheckInput input = std::exchange(next_check_, {});
   input.began = ports_.now();

@@ -18,7 +18,8 @@ class Verifier {
   Result<nlohmann::json> run() {
     while (state_ != State::kEnded) state_ = RAFTKV_TRY(step());
     if (!problem_.empty()) return std::unexpected(problem_);
-    RAFTKV_CHECK(trial_.compared_index != 0, "a verified state was compared with a digest");
+    RAFTKV_CHECK(trial_.compared_index != 0,
+                 "a state counts as verified but was not compared with a digest");
     trial_.report["recorded"] = is_known_;
     return trial_.report;
   }
@@ -45,7 +46,7 @@ class Verifier {
       case State::kEnded:
         break;
     }
-    die("a verification that has ended takes no step");
+    die("a verification was advanced after it ended");
   }
 
   Result<State> locate() {

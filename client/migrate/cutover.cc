@@ -249,7 +249,7 @@ class Cutover {
       case kEnded:
         break;
     }
-    die("a cutover that has ended has no task");
+    die("a task was requested after the cutover ended");
   }
 
   void announce() {

@@ -123,7 +123,7 @@ CutoverState CutoverMachine::wind_up() const {
 }
 
 void CutoverMachine::add_advice(const std::string& advice, ErrorCode code) {
-  RAFTKV_CHECK(!outcome_, "a cutover that has not failed needs no advice");
+  RAFTKV_CHECK(!outcome_, "advice was requested for a cutover that did not fail");
   outcome_ = make_error(code, outcome_.error().text + "\n" + advice);
 }
 

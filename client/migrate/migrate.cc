@@ -264,7 +264,7 @@ class MigrationLoop {
       case kEnded:
         break;
     }
-    die("a migration that has ended has no task");
+    die("a task was requested after the migration ended");
   }
 
   LiveMigration& migration_;

@@ -27,7 +27,7 @@ std::string MigrationMachine::step(const MigrationEvent& event) {
     case Kind::kInterrupted:
       return on_interruption(event.reason);
     case Kind::kUnreplayable:
-      RAFTKV_CHECK(state_ == kFollowing, "no stream is followed");
+      RAFTKV_CHECK(state_ == kFollowing, "a stream event arrived while no stream is followed");
       reason_ = event.reason;
       enter(kDiscardingCopy);
       return "";

@@ -93,11 +93,11 @@ class MoverLoop {
       case kDone:
         break;
     }
-    die("a machine that is done has no action");
+    die("an action was requested from a finished state machine");
   }
 
   Result<> copy_snapshot(const SlotMove& move, const std::string& token) {
-    RAFTKV_CHECK(!writer_, "a mover has one link at a time");
+    RAFTKV_CHECK(!writer_, "the mover already has a link");
     const ShardAdmin& source = shard(move.from);
     const Address leader = source.nodes().front();
     writer_.emplace(shard(move.to).nodes(), std::chrono::seconds(options_.patience_s), token);

@@ -96,7 +96,8 @@ const std::vector<Address>& Joiner::begin_round(std::string no_founding) {
 }
 
 Decision Joiner::end_round(const std::vector<Answer>& answers, bool log_is_empty) {
-  RAFTKV_CHECK(answers.size() == asked_peers_.size(), "each peer answers or fails");
+  RAFTKV_CHECK(answers.size() == asked_peers_.size(),
+               "the number of answers differs from the number of peers asked");
   if (const JoinReply* hint = find(answers, JoinVerdict::kAskLeader)) {
     if (const auto leader = parse_address(hint->text)) leader_ = *leader;
   }

@@ -170,14 +170,14 @@ class HttpServer::Connection final : private ByteStream::Owner {
 
 HttpServer::~HttpServer() {
   RAFTKV_CHECK(open_handle_count_ == 0 && connections_.empty(),
-               "the HTTP server was destroyed before its end");
+               "the HTTP server was destroyed before it had stopped");
 }
 
 Result<> HttpServer::start(ListenRequest where) {
   where.tls = &tls_;
   tls_.handshakes_max = [this] { return kConnectionsMax - eviction_queue_.size(); };
   RAFTKV_TRY(listener_.open(loop_, where, [this](int status) { accept(status); }));
-  RAFTKV_CHECK(uv_timer_init(loop_, &timer_) == 0, "libuv can't make a handle");
+  RAFTKV_CHECK(uv_timer_init(loop_, &timer_) == 0, "could not initialize a libuv handle");
   timer_.data = this;
   uv_timer_start(
       &timer_, [](uv_timer_t* timer) { static_cast<HttpServer*>(timer->data)->close_timed_out(); },

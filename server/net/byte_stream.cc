@@ -188,7 +188,8 @@ int TlsWriter::write(std::span<const Piece> pieces) {
   pieces_.assign(pieces.begin(), pieces.end());
   total_ = 0;
   for (const Piece& piece : pieces) total_ += piece.len;
-  RAFTKV_CHECK(total_ >= plain_in_sending_, "these bytes do not follow try_write()");
+  RAFTKV_CHECK(total_ >= plain_in_sending_,
+               "a write is shorter than the part that try_write() already encrypted");
   unsent_ = total_;
   const int error = write_rest();
   if (error != 0) unsent_ = 0;
@@ -229,18 +230,18 @@ OpenSocket::~OpenSocket() {
 }
 
 ByteStream::ByteStream(uv_loop_t* loop, Owner& owner) : owner_(owner), write_{} {
-  RAFTKV_CHECK(uv_tcp_init(loop, &socket_.tcp_) == 0, "a handle without a socket can't fail");
+  RAFTKV_CHECK(uv_tcp_init(loop, &socket_.tcp_) == 0, "could not initialize a TCP handle");
   socket_.tcp_.data = this;
 }
 
 ByteStream::~ByteStream() {
-  RAFTKV_CHECK(closed_, "a stream must not be destroyed before its owner's on_closed()");
+  RAFTKV_CHECK(closed_, "a stream was destroyed before its owner's on_closed()");
 }
 
 // --- the beginning and the end ----------------------------------------------------------------
 
 int ByteStream::accept(ListeningSocket& listener) {
-  RAFTKV_CHECK(listener.is_open(), "only an open socket accepts");
+  RAFTKV_CHECK(listener.is_open(), "a connection was accepted from a closed socket");
   ListeningSocket::Port& port = *listener.port_;
   if (port.ready) return attach(*port.ready);
   if (port.tls != nullptr) plaintext_count_token_ = port.tls->plaintext_count_token;
@@ -267,7 +268,7 @@ int ByteStream::connect(const sockaddr_storage& address) {
 
 void ByteStream::close() {
   if (is_closing()) return;
-  RAFTKV_CHECK(!in_space_callback_, "libuv can't close a stream that it is about to read");
+  RAFTKV_CHECK(!in_space_callback_, "a stream was closed while libuv was about to read from it");
   if (tls() != nullptr && !tls_->writer.waits_for_room()) {
     tls_->stream->end_output();
     tls_->writer.send_records();
@@ -291,7 +292,7 @@ void ByteStream::reset() {
 }
 
 OpenSocket ByteStream::detach() {
-  RAFTKV_CHECK(unsent() == 0U, "unsent bytes can't follow the connection to another stream");
+  RAFTKV_CHECK(unsent() == 0U, "a connection was detached with unsent bytes");
   OpenSocket socket;
   // The peer has not even read our TLS handshake records, so give up: return an empty OpenSocket.
   if (tls_ != nullptr && tls_->writer.waits_for_room()) return socket;
@@ -314,7 +315,7 @@ void ByteStream::set_reading(bool reading) {
 }
 
 void ByteStream::await_input() {
-  RAFTKV_CHECK(!reading_, "the input would be read");
+  RAFTKV_CHECK(!reading_, "the stream is already reading its input");
   awaiting_input_ = true;
   watch_socket(true);
 }
@@ -333,7 +334,7 @@ void ByteStream::watch_socket(bool watching) {
       [](uv_stream_t* handle, ssize_t bytes, const uv_buf_t*) {
         stream_of(handle).on_read(bytes);
       });
-  RAFTKV_CHECK(error == 0, "only a stream without a connection can't be read");
+  RAFTKV_CHECK(error == 0, "could not start reading from a stream");
 }
 
 // Without space libuv reads nothing, and reports UV_ENOBUFS.
@@ -372,7 +373,7 @@ int ByteStream::try_write(std::span<const Piece> pieces) {
 }
 
 int ByteStream::write(std::span<const Piece> pieces) {
-  RAFTKV_CHECK(!writing_, "the write before is not done");
+  RAFTKV_CHECK(!writing_, "a write began before the previous write completed");
   if (tls_ != nullptr) {
     const int error = tls_->writer.write(pieces);
     writing_ = error == 0;
@@ -413,13 +414,13 @@ void ByteStream::shut_down_output() {
 // --- TLS --------------------------------------------------------------------------------------
 
 void ByteStream::start_tls(std::unique_ptr<tls::Stream> tls_stream) {
-  RAFTKV_CHECK(tls_ == nullptr && !reading_, "TLS begins with the first byte");
+  RAFTKV_CHECK(tls_ == nullptr && !reading_, "TLS was started twice, or after reading began");
   plaintext_count_token_.reset();
   const uv_write_cb on_sent = [](uv_write_t* request, int status) {
     stream_of(request->handle).records_sent(status);
   };
   tls_ = std::make_unique<Tls>(std::move(tls_stream), socket_.stream(), write_, on_sent);
-  RAFTKV_CHECK(uv_idle_init(loop(), &tls_->next_turn) == 0, "libuv can't make a handle");
+  RAFTKV_CHECK(uv_idle_init(loop(), &tls_->next_turn) == 0, "could not initialize a libuv handle");
   tls_->next_turn.data = this;
 }
 
@@ -542,12 +543,12 @@ bool TcpSocket::has_hung_up() const {
 // --- ListeningSocket --------------------------------------------------------------------------
 
 ListeningSocket::~ListeningSocket() {
-  RAFTKV_CHECK(!is_open(), "a listening socket must be closed before it is destroyed");
+  RAFTKV_CHECK(!is_open(), "a listening socket was destroyed while open");
 }
 
 Result<> ListeningSocket::open(uv_loop_t* loop, const ListenRequest& request,
                                std::function<void(int)> on_connection) {
-  RAFTKV_CHECK(!is_open(), "a socket is opened once");
+  RAFTKV_CHECK(!is_open(), "the listening socket is already open");
   const auto address = RAFTKV_TRY(listen_address(request));
   port_ = std::make_unique<Port>(*this, loop, std::move(on_connection));
   if (request.tls != nullptr && !request.plaintext) {
@@ -573,7 +574,7 @@ Result<> ListeningSocket::open(uv_loop_t* loop, const ListenRequest& request,
 // options on it fails harmlessly.
 Result<> ListeningSocket::open_unix(uv_loop_t* loop, const std::string& path, uint32_t mode,
                                     int backlog, std::function<void(int)> on_connection) {
-  RAFTKV_CHECK(!is_open(), "a socket is opened once");
+  RAFTKV_CHECK(!is_open(), "the listening socket is already open");
   const auto failure = [&](const std::string& why) {
     close([] {});
     return std::unexpected("could not listen for clients on " + path + ": " + why +
@@ -582,7 +583,8 @@ Result<> ListeningSocket::open_unix(uv_loop_t* loop, const std::string& path, ui
   port_ = std::make_unique<Port>(*this, loop, std::move(on_connection));
   const int socket = ::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
   if (socket < 0) return failure(std::strerror(errno));
-  RAFTKV_CHECK(uv_tcp_open(&port_->tcp, socket) == 0, "a new descriptor can't be in use");
+  RAFTKV_CHECK(uv_tcp_open(&port_->tcp, socket) == 0,
+               "could not attach a socket to its TCP handle");
   if (const auto bound = bind_unix_socket(socket, path, mode); !bound)
     return failure(bound.error().text);
   port_->file = path;
@@ -593,8 +595,8 @@ Result<> ListeningSocket::open_unix(uv_loop_t* loop, const std::string& path, ui
 ListeningSocket::Port::Port(ListeningSocket& socket, uv_loop_t* loop,
                             std::function<void(int)> on_each)
     : owner(socket), on_connection(std::move(on_each)) {
-  RAFTKV_CHECK(uv_tcp_init(loop, &tcp) == 0, "a handle without a socket can't fail");
-  RAFTKV_CHECK(uv_idle_init(loop, &next_turn) == 0, "libuv can't make a handle");
+  RAFTKV_CHECK(uv_tcp_init(loop, &tcp) == 0, "could not initialize a TCP handle");
+  RAFTKV_CHECK(uv_idle_init(loop, &next_turn) == 0, "could not initialize a libuv handle");
   tcp.data = next_turn.data = this;
 }
 
@@ -644,7 +646,7 @@ void ListeningSocket::Port::begin_turn() {
 }
 
 void ListeningSocket::close(std::function<void()> closed) {
-  RAFTKV_CHECK(is_open(), "a socket is closed once");
+  RAFTKV_CHECK(is_open(), "the listening socket is already closed");
   port_->closed = std::move(closed);
   if (!port_->file.empty()) ::unlink(port_->file.c_str());
   Port& port = *port_.release();

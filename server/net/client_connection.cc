@@ -73,7 +73,8 @@ ClientConnection::ClientConnection(ConnectionContext& context, uint64_t id, Clie
 }
 
 void ClientConnection::start(RequestSink* sink) {
-  RAFTKV_CHECK(sink_ == nullptr && sink != nullptr, "a connection is started once, with a sink");
+  RAFTKV_CHECK(sink_ == nullptr && sink != nullptr,
+               "a connection was started twice, or without a sink");
   sink_ = sink;
   anonymous_since_ms_ = received_ms_ = uv_now(context_.loop);
   on_login();

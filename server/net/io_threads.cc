@@ -45,7 +45,8 @@ class MailboxCarrier : public Multiplexer::Carrier {
     const uv_async_cb on_wake = [](uv_async_t* wake) {
       static_cast<MailboxCarrier*>(wake->data)->collect();
     };
-    RAFTKV_CHECK(uv_async_init(loop, &inbox.wake, on_wake) == 0, "libuv can't make a handle");
+    RAFTKV_CHECK(uv_async_init(loop, &inbox.wake, on_wake) == 0,
+                 "could not initialize a libuv handle");
     inbox.wake.data = this;
   }
 
@@ -87,7 +88,8 @@ class MailboxCarrier : public Multiplexer::Carrier {
     if (sender_waits) uv_async_send(&outbox_.wake);
     if (std::exchange(waits_, false)) multiplexer_.on_ready();
     const auto taken = multiplexer_.receive(received_);
-    RAFTKV_CHECK(taken.has_value(), "between two threads: " + taken.error().text);
+    RAFTKV_CHECK(taken.has_value(),
+                 "invalid batch between the main thread and an I/O thread: " + taken.error().text);
     received_.clear();
     if (received_.capacity() > kKeptBatchBytes) received_.shrink_to_fit();
     if (closed) on_inbox_closed(*closed);
@@ -102,7 +104,7 @@ class RelayWorker final : private MailboxCarrier, private Relay::Owner {
  public:
   RelayWorker(uv_loop_t* loop, Mailbox& inbox, Mailbox& outbox)
       : MailboxCarrier(loop, Multiplexer::Role::kRelay, inbox, outbox), loop_(loop) {
-    RAFTKV_CHECK(uv_timer_init(loop, &timer_) == 0, "libuv can't make a handle");
+    RAFTKV_CHECK(uv_timer_init(loop, &timer_) == 0, "could not initialize a libuv handle");
     timer_.data = this;
   }
 
@@ -171,7 +173,7 @@ class RelayWorker final : private MailboxCarrier, private Relay::Owner {
 
 // What an I/O thread and the main thread need before either can use it.
 struct ThreadBase {
-  ThreadBase() { RAFTKV_CHECK(uv_loop_init(&loop) == 0, "libuv can't make a loop"); }
+  ThreadBase() { RAFTKV_CHECK(uv_loop_init(&loop) == 0, "could not initialize an event loop"); }
 
   uv_loop_t loop{};  // of the I/O thread
   Mailbox requests;

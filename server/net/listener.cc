@@ -173,7 +173,7 @@ Result<> ClientListener::Impl::start() {
                               [this](int status) { accept(listener_, open_session_, status); }));
     ++open_handles_;
   }
-  RAFTKV_CHECK(uv_timer_init(context_.loop, &timer_) == 0, "libuv can't make a handle");
+  RAFTKV_CHECK(uv_timer_init(context_.loop, &timer_) == 0, "could not initialize a libuv handle");
   timer_.data = this;
   uv_timer_start(
       &timer_, [](uv_timer_t* timer) { static_cast<Impl*>(timer->data)->housekeep(); },

@@ -33,8 +33,8 @@ Multiplexer& multiplexer_of(Handle* handle) {
 
 Multiplexer::Multiplexer(uv_loop_t* loop, Role role, Carrier& carrier)
     : role_(role), carrier_(carrier) {
-  RAFTKV_CHECK(uv_idle_init(loop, &before_poll_) == 0, "libuv can't make a handle");
-  RAFTKV_CHECK(uv_check_init(loop, &after_poll_) == 0, "libuv can't make a handle");
+  RAFTKV_CHECK(uv_idle_init(loop, &before_poll_) == 0, "could not initialize a libuv handle");
+  RAFTKV_CHECK(uv_check_init(loop, &after_poll_) == 0, "could not initialize a libuv handle");
   before_poll_.data = after_poll_.data = this;
   // A relay's requests leave as soon as all sockets are read, and not after the rest of the turn.
   if (role == Role::kServer) return;
@@ -42,7 +42,7 @@ Multiplexer::Multiplexer(uv_loop_t* loop, Role role, Carrier& carrier)
 }
 
 Multiplexer::~Multiplexer() {
-  RAFTKV_CHECK(open_handles_ == 0, "a multiplexer ends by on_finished()");
+  RAFTKV_CHECK(open_handles_ == 0, "a multiplexer was destroyed before on_finished()");
 }
 
 Result<> Multiplexer::receive(std::string_view batches) {
@@ -208,7 +208,7 @@ void Multiplexer::finish() {
 // --- a stream's beginning and end -------------------------------------------------------------
 
 MultiplexedStream::~MultiplexedStream() {
-  RAFTKV_CHECK(!is_attached(), "a stream must not be destroyed before its owner's on_closed()");
+  RAFTKV_CHECK(!is_attached(), "a stream was destroyed before its owner's on_closed()");
 }
 
 void MultiplexedStream::open(Multiplexer& multiplexer, std::string_view description) {
@@ -230,8 +230,8 @@ void MultiplexedStream::report_login() {
 }
 
 void MultiplexedStream::attach(Multiplexer& multiplexer, uint64_t id) {
-  RAFTKV_CHECK(!is_attached(), "the stream is in use");
-  RAFTKV_CHECK(!multiplexer.disconnected_, "a connection that is over takes no streams");
+  RAFTKV_CHECK(!is_attached(), "the stream is already attached");
+  RAFTKV_CHECK(!multiplexer.disconnected_, "a stream was attached to a disconnected multiplexer");
   multiplexer_ = &multiplexer;
   id_ = id;
   multiplexer.streams_.emplace(id, this);
@@ -388,7 +388,7 @@ int MultiplexedStream::try_write(std::span<const Piece> pieces) {
 }
 
 int MultiplexedStream::write(std::span<const Piece> pieces) {
-  RAFTKV_CHECK(unsent_ == 0 && !write_status_, "the write before is not done");
+  RAFTKV_CHECK(unsent_ == 0 && !write_status_, "a write began before the previous write completed");
   if (hung_up_ || closing_ || output_ended_) return UV_EPIPE;
   pieces_.assign(pieces.begin(), pieces.end());
   unsent_ = total_bytes(pieces);

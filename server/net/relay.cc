@@ -34,7 +34,8 @@ size_t Relay::measure_memory() const {
 }
 
 OpenSocket Relay::take_client() {
-  RAFTKV_CHECK(state_ == State::kWaiting, "bytes of this client may be elsewhere");
+  RAFTKV_CHECK(state_ == State::kWaiting,
+               "the relay is no longer waiting, so it may have forwarded the client's bytes");
   OpenSocket socket = client_.detach();
   close();
   return socket;
@@ -47,7 +48,7 @@ void Relay::refuse(std::string_view words) {
 }
 
 void Relay::open(Multiplexer& server, std::string_view description) {
-  RAFTKV_CHECK(state_ == State::kWaiting, "only a client that waits is passed on");
+  RAFTKV_CHECK(state_ == State::kWaiting, "a client was passed on while its relay was not waiting");
   state_ = State::kOpening;
   server_.open(server, description);
 }

@@ -58,7 +58,7 @@ class ShedQueue {
   auto all() const { return std::views::keys(positions_); }
   // The next connection to close. The queue must not be empty.
   Connection& next() const {
-    RAFTKV_CHECK(!empty(), "there is a connection to close");
+    RAFTKV_CHECK(!empty(), "there is no connection to shed");
     return *sources_.at(ranks_.begin()->source).begin()->second;
   }
 

@@ -152,13 +152,14 @@ class TlsAcceptor::Candidate final : private ByteStream::Owner {
 
 TlsAcceptor::TlsAcceptor(uv_loop_t* loop, TlsPolicy& policy, const char* purpose, Ready ready)
     : loop_(loop), policy_(policy), purpose_(purpose), ready_(std::move(ready)) {
-  RAFTKV_CHECK(uv_idle_init(loop, &each_turn_) == 0, "libuv can't make a handle");
-  RAFTKV_CHECK(uv_timer_init(loop, &timer_) == 0, "libuv can't make a handle");
+  RAFTKV_CHECK(uv_idle_init(loop, &each_turn_) == 0, "could not initialize a libuv handle");
+  RAFTKV_CHECK(uv_timer_init(loop, &timer_) == 0, "could not initialize a libuv handle");
   each_turn_.data = timer_.data = this;
 }
 
 TlsAcceptor::~TlsAcceptor() {
-  RAFTKV_CHECK(open_handles_ == 0 && candidates_.empty(), "an acceptor ends by close()");
+  RAFTKV_CHECK(open_handles_ == 0 && candidates_.empty(),
+               "a TLS acceptor was destroyed before close() completed");
 }
 
 void TlsAcceptor::accept(ListeningSocket& listener) {

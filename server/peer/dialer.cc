@@ -171,7 +171,7 @@ Dialer::Dialer(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& regist
       }) {}
 
 Dialer::~Dialer() {
-  RAFTKV_CHECK(attempts_.empty(), "a dialer ends by stop()");
+  RAFTKV_CHECK(attempts_.empty(), "a dialer was destroyed before stop() completed");
 }
 
 Dialer::Id Dialer::dial(Request request, Done done) {

@@ -42,7 +42,7 @@ size_t begin_frame(std::string& out) {
 
 void end_frame(std::string& out, size_t begin, FrameType type) {
   const size_t length = out.size() - begin - kFrameHeaderBytes;
-  RAFTKV_CHECK(length <= std::numeric_limits<uint32_t>::max(), "the length of a frame has 32 bits");
+  RAFTKV_CHECK(length <= std::numeric_limits<uint32_t>::max(), "a frame's length exceeds 32 bits");
   char* const header = out.data() + begin;
   store_fixed(header + kLengthAt, static_cast<uint32_t>(length));
   store_fixed(header + kTypeAt, static_cast<uint8_t>(type));

@@ -162,7 +162,7 @@ void FrameStream::finish_ending() {
 }
 
 OpenSocket FrameStream::hand_over(std::string reason) {
-  RAFTKV_CHECK(unsent_bytes() == 0U, "frames can't follow the socket");
+  RAFTKV_CHECK(unsent_bytes() == 0U, "a socket was detached with unsent frames");
   OpenSocket socket = reader_.rest().empty() ? stream_.detach() : OpenSocket();
   close(std::move(reason));
   return socket;

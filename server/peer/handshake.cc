@@ -55,7 +55,7 @@ PeerError no_common_secret(std::string text) {
 std::string new_nonce() {
   std::string nonce(kNonceBytes, '\0');
   RAFTKV_CHECK(RAND_bytes(reinterpret_cast<unsigned char*>(nonce.data()), kNonceBytes) == 1,
-               "the system gives no random bytes");
+               "could not obtain random bytes");
   return nonce;
 }
 
@@ -75,7 +75,7 @@ std::string prove(std::string_view secret, std::string_view channel,
       HMAC(EVP_sha256(), secret.data(), static_cast<int>(secret.size()),
            reinterpret_cast<const unsigned char*>(said.data()), said.size(),
            reinterpret_cast<unsigned char*>(proof.data()), &length);
-  RAFTKV_CHECK(made != nullptr && length == kProofBytes, "OpenSSL makes no HMAC-SHA256");
+  RAFTKV_CHECK(made != nullptr && length == kProofBytes, "could not compute HMAC-SHA256");
   return proof;
 }
 

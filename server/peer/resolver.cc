@@ -51,7 +51,7 @@ Resolver::Resolver(uv_loop_t* loop, LookUp look_up, Answered answered)
     : loop_(loop), look_up_(std::move(look_up)), answered_(std::move(answered)) {}
 
 Resolver::~Resolver() {
-  RAFTKV_CHECK(in_flight_.empty(), "a resolver ends by stop()");
+  RAFTKV_CHECK(in_flight_.empty(), "a resolver was destroyed before stop() completed");
 }
 
 void Resolver::refresh(const std::string& host) {

@@ -8,7 +8,7 @@ namespace raftkv::server {
 
 void put_field(std::string& out, uint8_t tag, std::string_view value) {
   RAFTKV_CHECK(value.size() <= std::numeric_limits<uint16_t>::max(),
-               "the length of a field has 16 bits");
+               "a field's length exceeds 16 bits");
   out.push_back(static_cast<char>(tag));
   put_fixed(out, static_cast<uint16_t>(value.size()));
   out.append(value);

@@ -28,7 +28,7 @@ constexpr uint64_t kTickIntervalMs = 500;
 }  // namespace
 
 Server::MainLoop::MainLoop() : uv_loop_t{} {
-  RAFTKV_CHECK(uv_loop_init(this) == 0, "libuv can't make a loop");
+  RAFTKV_CHECK(uv_loop_init(this) == 0, "could not initialize an event loop");
 }
 
 Server::Server(Config config)

@@ -47,7 +47,7 @@ ServiceManager::ServiceManager() : address_(environment_value("NOTIFY_SOCKET")) 
   const std::chrono::microseconds interval(watchdog_timeout_us() / kPingsPerTimeout);
   if (!present() || interval.count() <= 0) return;
   RAFTKV_CHECK(pthread_getcpuclockid(pthread_self(), &main_cpu_clock_) == 0,
-               "a thread has a CPU clock");
+               "could not get the main thread's CPU clock");
   watchdog_ = std::jthread(
       [this, interval](const std::stop_token& stop) { feed_watchdog(stop, interval); });
 }

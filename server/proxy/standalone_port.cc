@@ -73,7 +73,7 @@ Result<> StandalonePort::start(const std::string& host, uint16_t port) {
                        .purpose = "standalone clients",
                        .flag = "--standalone_listen"}));
   }
-  RAFTKV_CHECK(uv_timer_init(loop_, &timer_) == 0, "libuv can't make a handle");
+  RAFTKV_CHECK(uv_timer_init(loop_, &timer_) == 0, "could not initialize a libuv handle");
   timer_.data = this;
   ++open_handles_;
   watch();  // check() stops the timer again if nothing listens by then

@@ -31,13 +31,13 @@ class HashedSource final : public storage::ByteSource {
  public:
   explicit HashedSource(storage::ByteSource& source) : source_(source) {
     RAFTKV_CHECK(EVP_DigestInit_ex(hash_.get(), EVP_sha256(), nullptr) == 1,
-                 "OpenSSL can't compute SHA-256");
+                 "could not compute SHA-256");
   }
 
   Result<size_t> read(char* to, size_t size) override {
     const auto count = source_.read(to, size);
     if (count)
-      RAFTKV_CHECK(EVP_DigestUpdate(hash_.get(), to, *count) == 1, "OpenSSL can't compute SHA-256");
+      RAFTKV_CHECK(EVP_DigestUpdate(hash_.get(), to, *count) == 1, "could not compute SHA-256");
     return count;
   }
   std::optional<uint64_t> remaining() const override { return source_.remaining(); }
@@ -45,7 +45,7 @@ class HashedSource final : public storage::ByteSource {
   std::string finish() {
     std::array<unsigned char, SHA256_DIGEST_LENGTH> bytes{};
     RAFTKV_CHECK(EVP_DigestFinal_ex(hash_.get(), bytes.data(), nullptr) == 1,
-                 "OpenSSL can't compute SHA-256");
+                 "could not compute SHA-256");
     return fmt::format("{:02x}", fmt::join(bytes, ""));
   }
 

@@ -61,7 +61,7 @@ resp::ReplyBuffer& ReplyQueue::begin(const Part& part) {
       unread_push_bytes_ = 0;
       owner_->output_ready();
     }
-    RAFTKV_CHECK(part.kind != Kind::kWrite, "a write is answered only after its commit");
+    RAFTKV_CHECK(part.kind != Kind::kWrite, "a reply was released before its write was committed");
     if (part.kind == Kind::kPush) unread_push_bytes_ += part.bytes;
     return output_;
   }
@@ -98,7 +98,7 @@ void ReplyQueue::add_text(std::string_view reply, const Outcome& outcome, uint16
 }
 
 void ReplyQueue::add_error(std::string_view error, const Outcome& outcome, uint16_t slot) {
-  RAFTKV_CHECK(!outcome.logged, "a command that is refused is in no log");
+  RAFTKV_CHECK(!outcome.logged, "a refused command was logged");
   if (closed()) return;
   if (requester_.client.standalone && is_redirect(error)) {
     requester_.client.close_after_reply = true;
@@ -115,7 +115,7 @@ void ReplyQueue::add_item(Item& item, const Outcome& outcome, uint16_t slot) {
 }
 
 void ReplyQueue::on_roll_back(std::function<void()> undo) {
-  RAFTKV_CHECK(undo_ == nullptr, "no reply follows one that may roll the connection back");
+  RAFTKV_CHECK(undo_ == nullptr, "a reply was added after one that may roll the connection back");
   if (!drained()) undo_ = std::move(undo);
 }
 
@@ -139,7 +139,7 @@ void ReplyQueue::end(const Part& part) {
     unread_push_bytes_ += part.bytes;
     return;
   }
-  RAFTKV_CHECK(!drained(), "each reply that is held counts as outstanding");
+  RAFTKV_CHECK(!drained(), "a held reply is not counted as outstanding");
   if (part.kind == Kind::kWrite) last_write_index_ = replica_.gates().committed_index();
   if (--requester_.client.outstanding == 0) undo_ = nullptr;
 }
@@ -154,13 +154,13 @@ std::optional<Gate> ReplyQueue::release() {
   }
   owner_->output_ready();
   if (first_part_ == parts_.size()) {
-    RAFTKV_CHECK(bytes == held_replies_.size(), "each held byte is behind a gate");
-    RAFTKV_CHECK(drained(), "each outstanding reply is held");
+    RAFTKV_CHECK(bytes == held_replies_.size(), "some held reply bytes are not behind a gate");
+    RAFTKV_CHECK(drained(), "an outstanding reply is not held");
     output_.append(held_replies_);
     reset();
     return std::nullopt;
   }
-  RAFTKV_CHECK(bytes <= held_replies_.size(), "the parts describe the held bytes");
+  RAFTKV_CHECK(bytes <= held_replies_.size(), "the reply parts cover more bytes than are held");
   held_replies_.move_front(bytes, output_);
   if (first_part_ > parts_.size() / 2) {
     parts_.erase(parts_.begin(), parts_.begin() + static_cast<ptrdiff_t>(first_part_));
@@ -215,7 +215,7 @@ void ReplyQueue::roll_back() {
     }
     end(part);
   }
-  RAFTKV_CHECK(held_replies_.empty(), "each held byte is behind a gate");
+  RAFTKV_CHECK(held_replies_.empty(), "some held reply bytes are not behind a gate");
   reset();
   owner_->output_ready();
 }

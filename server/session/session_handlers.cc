@@ -129,7 +129,8 @@ Execution SessionHandlers::dispatch(const CommandSpec& spec, Args args) {
 void SessionHandlers::run_nested(SessionOperation operation, Args args, resp::ReplyWriter& reply) {
   if (operation == SessionOperation::kWait) return wait_in_exec(args, reply);
   if (operation == SessionOperation::kDebug) return debug_in_exec(args, reply);
-  RAFTKV_CHECK(operation == SessionOperation::kUnwatch, "this command can't be nested");
+  RAFTKV_CHECK(operation == SessionOperation::kUnwatch,
+               "a session command other than UNWATCH was nested");
   reply.ok();  // EXEC has checked the watched keys already
 }
 

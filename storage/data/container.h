@@ -26,7 +26,7 @@ T view_of(const Entry* entry) {
 // A view of a shared value.
 template <typename T>
 T view_of(const ValueRef& version) {
-  RAFTKV_CHECK(version.type() == T::kType, "the caller has checked the type");
+  RAFTKV_CHECK(version.type() == T::kType, "a value was accessed as the wrong type");
   return T(version.trees());
 }
 

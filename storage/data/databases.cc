@@ -17,12 +17,12 @@ Databases::Databases(uint64_t hash_seed, uint32_t count)
 }
 
 void Databases::set_count(uint32_t count) {
-  RAFTKV_CHECK(count >= 1 && count <= kMax, "the number of databases is within its limits");
+  RAFTKV_CHECK(count >= 1 && count <= kMax, "the number of databases is out of range");
   count_ = count;
 }
 
 Keyspace& Databases::make(uint32_t number) const {
-  RAFTKV_CHECK(number < kMax, "the caller has looked at the number of the database");
+  RAFTKV_CHECK(number < kMax, "the database number is out of range");
   const MemoryCeiling::UninterruptibleScope uninterruptible;
   if (number >= all_.size()) all_.resize(number + 1);
   all_[number] = std::make_unique<Keyspace>(hash_seed_, undo_.get(), memory_.get());

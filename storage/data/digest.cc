@@ -146,7 +146,7 @@ bool DigestSum::work(uint64_t elements) {
 }
 
 const Keyspace::Digest& DigestSum::sum() const {
-  RAFTKV_CHECK(pending_.empty(), "a sum is taken when all is added");
+  RAFTKV_CHECK(pending_.empty(), "a digest was read while values were still pending");
   return sum_;
 }
 

@@ -80,8 +80,8 @@ Entry::Entry(std::string_view key, size_t room, bool with_expiry)
 }
 
 Entry* Entry::create(std::string_view key, size_t room, bool with_expiry) {
-  RAFTKV_CHECK(key.size() <= kKeyLengthMax, "a key is shorter than 1 GiB");
-  RAFTKV_CHECK(room <= kRoomMax, "longer values lie outside of the entry");
+  RAFTKV_CHECK(key.size() <= kKeyLengthMax, "a key exceeds the maximum length");
+  RAFTKV_CHECK(room <= kRoomMax, "a value is too long to be embedded in its entry");
   const size_t fixed = sizeof(Entry) + (with_expiry ? sizeof(TimeMs) : 0) +
                        (is_long(key.size()) ? sizeof(uint64_t) : 0) + key.size();
   const size_t fitting_room = std::min(good_entry_size(fixed + room) - fixed, kRoomMax);
@@ -89,7 +89,7 @@ Entry* Entry::create(std::string_view key, size_t room, bool with_expiry) {
 }
 
 Entry* Entry::create_from(Entry& old, std::string_view key, size_t room, bool with_expiry) {
-  RAFTKV_CHECK(with_expiry || old.expiry() == kNoExpiry, "a copy keeps the expiry");
+  RAFTKV_CHECK(with_expiry || old.expiry() == kNoExpiry, "copying an entry would drop its expiry");
   Entry* entry = create(key, room, with_expiry);
   if (with_expiry) entry->set_expiry(old.expiry());
   switch (old.store()) {
@@ -182,7 +182,7 @@ size_t Entry::room_needed_with_key_length(size_t key_length) const {
 
 void EntryHeader::set_expiry(TimeMs expiry) {
   if (!has_expiry_slot_) {
-    RAFTKV_CHECK(expiry == kNoExpiry, "the entry has a slot for an expiry");
+    RAFTKV_CHECK(expiry == kNoExpiry, "an expiry was set on an entry that has no slot for it");
     return;
   }
   std::memcpy(at(sizeof(EntryHeader)), &expiry, sizeof(expiry));
@@ -223,7 +223,7 @@ ValueRef Entry::share() const {
 
 void Entry::set_container(Type type, Trees trees) {
   RAFTKV_CHECK(room_for_container(key_length(), type, trees) <= room_,
-               "pointers to pages have room");
+               "a container's page pointers exceed the entry's capacity");
   release_value();
   type_ = static_cast<uint64_t>(type) & 15;
   set_store(Store::kPages);
@@ -246,7 +246,8 @@ StringBuffer* Entry::buffer() const {
 }
 
 void Entry::set_buffer(StringBuffer* buffer) {
-  RAFTKV_CHECK(pointer_offset() + sizeof(buffer) <= value_offset() + room_, "a pointer has room");
+  RAFTKV_CHECK(pointer_offset() + sizeof(buffer) <= value_offset() + room_,
+               "a buffer pointer exceeds the entry's capacity");
   std::memcpy(at(pointer_offset()), &buffer, sizeof(buffer));
   set_store(Store::kBuffer);
 }
@@ -264,7 +265,7 @@ std::string_view Entry::string(IntBuffer& text) const {
     case Store::kPages:
       break;
   }
-  RAFTKV_CHECK(false, "only a string is read as one");
+  RAFTKV_CHECK(false, "a value of another type was read as a string");
   return {};
 }
 
@@ -281,7 +282,7 @@ std::optional<int64_t> Entry::integer() const {
 }
 
 void Entry::set_integer(int64_t value) {
-  RAFTKV_CHECK(room_ >= kIntegerRoom, "an integer has room");
+  RAFTKV_CHECK(room_ >= kIntegerRoom, "an integer exceeds the entry's capacity");
   release_value();
   set_store(Store::kInteger);
   grown_in_place_ = 0;
@@ -295,7 +296,7 @@ void Entry::set_string(std::string_view bytes) {
     return copy_bytes(at(value_offset()), bytes);
   }
   if (bytes.size() <= kEmbeddedMax) {
-    RAFTKV_CHECK(bytes.size() <= room_, "an embedded string has room");
+    RAFTKV_CHECK(bytes.size() <= room_, "an embedded string exceeds the entry's capacity");
     release_value();
     copy_bytes(at(value_offset()), bytes);
     embedded_length_ = bytes.size() & kRoomMax;
@@ -317,7 +318,7 @@ void Entry::make_text() {
   if (store() != Store::kInteger) return;
   IntBuffer buffer;
   const std::string_view text = string(buffer);
-  RAFTKV_CHECK(text.size() <= room_, "an embedded string has room");
+  RAFTKV_CHECK(text.size() <= room_, "an embedded string exceeds the entry's capacity");
   set_store(Store::kEmbedded);
   copy_bytes(at(value_offset()), text);
   embedded_length_ = text.size() & kRoomMax;
@@ -329,13 +330,13 @@ size_t Entry::capacity_for(size_t end) const {
 
 void Entry::write_range(size_t offset, std::string_view bytes) {
   RAFTKV_CHECK(store() != Store::kInteger,
-               "an integer is turned into text before it is written to");
+               "an integer was modified as text without being converted");
   const size_t old_length = string_length();
   const size_t new_length = std::max(old_length, offset + bytes.size());
-  RAFTKV_CHECK(offset + bytes.size() >= offset, "a range ends behind its start");
+  RAFTKV_CHECK(offset + bytes.size() >= offset, "the end of a string range overflows");
   char* data = nullptr;
   if (new_length <= kEmbeddedMax) {
-    RAFTKV_CHECK(new_length <= room_, "an embedded string has room");
+    RAFTKV_CHECK(new_length <= room_, "an embedded string exceeds the entry's capacity");
     data = at(value_offset());
     embedded_length_ = new_length & kRoomMax;
   } else {
@@ -353,7 +354,8 @@ void Entry::write_range(size_t offset, std::string_view bytes) {
 }
 
 void Entry::restore_range(size_t offset, std::string_view bytes, size_t length) {
-  RAFTKV_CHECK(store() == Store::kBuffer && length > kEmbeddedMax, "the string was and is long");
+  RAFTKV_CHECK(store() == Store::kBuffer && length > kEmbeddedMax,
+               "a string has no separate buffer, or would be too short for one");
   if (bytes.empty() && length == string_length()) return;
   write_range(offset, bytes);  // also if there are no bytes: the buffer must not be shared
   buffer()->set_length(length);

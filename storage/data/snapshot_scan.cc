@@ -7,7 +7,7 @@
 namespace raftkv::data {
 
 void SnapshotScan::begin(Table& table, std::function<void(const Entry&)> on_entry) {
-  RAFTKV_CHECK(idle(), "a scan begins after the previous one has been cleaned up");
+  RAFTKV_CHECK(idle(), "a scan began before the previous scan was cleaned up");
   static_assert(Entry::kMarkBits > static_cast<unsigned>(ScanKind::kDigest));
   table_ = &table;
   position_ = 0;
@@ -16,7 +16,7 @@ void SnapshotScan::begin(Table& table, std::function<void(const Entry&)> on_entr
 }
 
 bool SnapshotScan::advance(size_t entries) {
-  RAFTKV_CHECK(!idle(), "a finished scan does not advance");
+  RAFTKV_CHECK(!idle(), "a finished scan was advanced");
   size_t passed = 0;
   do {
     ++passed;

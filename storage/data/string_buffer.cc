@@ -33,7 +33,7 @@ StringBuffer::StringBuffer(std::string_view bytes, size_t capacity) : capacity_(
 
 void StringBuffer::set_length(size_t length) {
   RAFTKV_CHECK(length <= capacity_ && length <= std::numeric_limits<uint32_t>::max(),
-               "a string has room, and less than 4 GiB");
+               "a string exceeds its buffer's capacity or 4 GiB");
   length_ = static_cast<uint32_t>(length);
 }
 

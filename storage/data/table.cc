@@ -133,7 +133,7 @@ void Table::prefetch_entry(uint64_t hash) const {
 // --- growing and shrinking ---------------------------------------------------------------------
 
 void Table::reserve(size_t entries) {
-  RAFTKV_CHECK(size_ == 0, "room is made in an empty table");
+  RAFTKV_CHECK(size_ == 0, "space was reserved in a table that is not empty");
   while (entries > kGrowAbove * bucket_count()) split_one();
 }
 

@@ -31,7 +31,7 @@ void UndoLog::set_recording(bool on) {
 }
 
 void UndoLog::append(std::unique_ptr<Record> record, size_t bytes) {
-  RAFTKV_CHECK(recording_, "records are added only while the undo log is recording");
+  RAFTKV_CHECK(recording_, "a record was added while the undo log is not recording");
   records_.push_back({std::move(record), kUndoRecordBytes + bytes});
   bytes_ += kUndoRecordBytes + bytes;
   ++position_;
@@ -65,8 +65,8 @@ void UndoLog::saved_key_changed(uint64_t hash) {
 
 void UndoLog::roll_back(Position savepoint) {
   if (savepoint == position_) return;
-  RAFTKV_CHECK(savepoint >= committed_, "what is committed can't be rolled back");
-  RAFTKV_CHECK(savepoint <= savepoint_, "that is no savepoint, or it was rolled back already");
+  RAFTKV_CHECK(savepoint >= committed_, "a rollback would undo committed changes");
+  RAFTKV_CHECK(savepoint <= savepoint_, "the savepoint is invalid, or was already rolled back");
   const MemoryCeiling::UninterruptibleScope uninterruptible;
   for (; position_ > savepoint; --position_) {
     if (records_.back().record) records_.back().record->undo();

@@ -75,7 +75,7 @@ class UndoLog {
   };
   // True if a change that is about to be made needs a record.
   bool needs_record() const {
-    RAFTKV_CHECK(recording_ || empty(), "a change without a record would make a rollback wrong");
+    RAFTKV_CHECK(recording_ || empty(), "undo recording is off while changes are uncommitted");
     return recording_;
   }
   void append(std::unique_ptr<Record> record, size_t bytes);

@@ -63,7 +63,7 @@ class HeldLock : public DirectoryLock {
 
 void check_identity(const Identity& identity) {
   if (identity.has_cluster() && !is_shard_id(identity.shard_id)) {
-    die("a shard ID of 40 hexadecimal characters was due");
+    die("the shard ID is not 40 hexadecimal characters");
   }
   if (identity.node_id == 0) die("node id 0 means no node");
 }

@@ -142,7 +142,7 @@ bool SnapshotJob::walk_parts(size_t steps) {
 }
 
 void SnapshotJob::end_scan() {
-  RAFTKV_CHECK(keys_done_ == keys_total_, "a scan visits each key of its snapshot once");
+  RAFTKV_CHECK(keys_done_ == keys_total_, "the snapshot scan missed or repeated keys");
   RdbEncoder(block_).end_mark();
   submit_block();
   block_ = {};

@@ -213,7 +213,8 @@ bool SnapshotLoader::done() const {
 }
 
 Result<LoadedSnapshot> SnapshotLoader::take() {
-  RAFTKV_CHECK(impl_->done && impl_->result.has_value(), "a load is taken once, when it is done");
+  RAFTKV_CHECK(impl_->done && impl_->result.has_value(),
+               "a snapshot load's result was taken twice, or before it was ready");
   Result<LoadedSnapshot> taken = std::move(*impl_->result);
   impl_->result.reset();
   return taken;

@@ -53,7 +53,7 @@ void write_as_leader(UndoLog& undo, const auto& write) {
   UndoLog::Position in_flight = undo.savepoint();
   for (int i = 1; i <= kWrites; ++i) {
     undo.set_recording(true);
-    RAFTKV_CHECK(MemoryCeiling(SIZE_MAX).guard(write), "there is enough memory");
+    RAFTKV_CHECK(MemoryCeiling(SIZE_MAX).guard(write), "the write ran out of memory");
     undo.set_recording(false);
     undo.take_dependency();
     if (i % kBatchWrites == 0) undo.commit(std::exchange(in_flight, undo.savepoint()));

@@ -98,7 +98,7 @@ class SlotFeed {
     client_.replica.server = server::ReplicaHandshake::Server::kRedis88;
     const std::string next = std::to_string(offset_ + 1);
     for (uint64_t start = 1; link_ == nullptr; ++start) {
-      RAFTKV_CHECK(start < 1000, "the feed resumes after its last write");
+      RAFTKV_CHECK(start < 1000, "the feed did not resume after its last write");
       replication_id_ = fmt::format("{:.24}{:016x}", host.node.run_id(), start);
       const std::string_view psync[] = {"PSYNC", replication_id_, next};
       link_ = feed_.attach({client_, host, output_, [] {}}, psync).value();

@@ -45,7 +45,7 @@ Result<MoverAction> ImportAbort::next(const MoverObservation& seen) {
     case kEnded:
       break;
   }
-  die("an abort that has ended takes no step");
+  die("an import abort was advanced after it ended");
 }
 
 MoverAction ImportAbort::enter(State state, MoverAction action) {

@@ -36,7 +36,7 @@ Result<> check_clocks_agree(const ShardReport& source, const ShardReport& target
 
 Result<MoverAction> MoveAttempt::next(const MoverObservation& seen) {
   const State state = std::exchange(state_, State::kEnded);
-  RAFTKV_CHECK(state != State::kEnded, "an attempt that has ended takes no step");
+  RAFTKV_CHECK(state != State::kEnded, "a move attempt was advanced after it ended");
   if (state < State::kCopySnapshot) return begin_import(state, seen);
   if (state == State::kCloseLink) {
     hopeless_ |= seen.link.out_of_room;
@@ -125,7 +125,7 @@ Result<MoverAction> MoveAttempt::copy(State state, const MoverObservation& seen)
 // A round of kCatchUp takes about as long as the pause would. So the writes are paused only after
 // a short round. What counts as short grows with time, or a slow disk would prevent any handoff.
 Result<MoverAction> MoveAttempt::end_round(const MoverObservation& seen) {
-  RAFTKV_CHECK(pauses_ < kHandoffPausesMax, "an attempt ends with its last pause");
+  RAFTKV_CHECK(pauses_ < kHandoffPausesMax, "a move attempt exceeded its limit of write pauses");
   const uint64_t behind = seen.link.behind_bytes;
   if (behind < least_behind_bytes_) {
     least_behind_bytes_ = behind;
@@ -151,7 +151,8 @@ Result<MoverAction> MoveAttempt::hand_off(State state, const MoverObservation& s
       std::max(outcome_.longest_pause, std::min(seen.now - paused_at_, pause_));
   if (state == State::kFinalBatch) {
     RAFTKV_TRY(seen.result);
-    RAFTKV_CHECK(seen.link.offset >= pause_offset_, "the target has all writes up to the pause");
+    RAFTKV_CHECK(seen.link.offset >= pause_offset_,
+                 "the target lacks writes from before the handoff pause");
     return enter(
         State::kHandoff,
         call_leader(with_rules({"HANDOFF", move_.slots.text(), std::to_string(epoch_),

@@ -32,16 +32,17 @@ bool has_other_mover(const ShardReport& shard, const SlotSet& own) {
 Mover::Mover(const SlotMove& move, Limits limits, uint64_t seed)
     : move_(move), limits_(limits), random_(seed) {
   RAFTKV_CHECK(move.from != 0 && move.to != 0 && move.from != move.to && !move.slots.empty(),
-               "a move has two shards and some slots");
+               "a move lacks slots or two distinct shards");
 }
 
 Result<MoverAction> Mover::next(const MoverObservation& seen) {
-  RAFTKV_CHECK(state_ != State::kEnded, "a mover that has ended takes no step");
-  RAFTKV_CHECK(seen.began_at <= seen.now && began_at_ <= seen.now, "the clock is monotonic");
+  RAFTKV_CHECK(state_ != State::kEnded, "a mover was advanced after it ended");
+  RAFTKV_CHECK(seen.began_at <= seen.now && began_at_ <= seen.now,
+               "the mover's clock ran backwards");
   Result<MoverAction> action = advance(seen);
   if (action && !is_done(*action)) return action;
   const bool handed_off = std::exchange(state_, State::kEnded) >= State::kConfirmSource;
-  RAFTKV_CHECK(handed_off || !action, "a move succeeds only after a handoff");
+  RAFTKV_CHECK(handed_off || !action, "a move succeeded without a handoff");
   outcome_.took = seen.now - began_at_;
   if (action) return action;
   return std::unexpected(
@@ -136,7 +137,7 @@ Result<MoverAction> Mover::begin_abort(State state, uint32_t shard, const MoverO
 // --- an attempt, and its failure -----------------------------------------------------------------
 
 Result<MoverAction> Mover::begin_attempt(const MoverObservation& seen) {
-  RAFTKV_CHECK(!attempt_ || !gives_up(), "no attempt follows the last one");
+  RAFTKV_CHECK(!attempt_ || !gives_up(), "a move was retried after its last attempt");
   state_ = State::kAttempt;
   ++attempts_;
   attempt_.emplace(move_, fmt::format("{:016x}", random_.next()), limits_.patience, outcome_);

@@ -10,7 +10,7 @@ namespace raftkv::client {
 
 const ShardReport& MoverObservation::report(uint32_t shard) const {
   const auto found = reports.find(shard);
-  RAFTKV_CHECK(found != reports.end(), "a shard is read before its report is used");
+  RAFTKV_CHECK(found != reports.end(), "a shard's report was used before it was read");
   return found->second;
 }
 

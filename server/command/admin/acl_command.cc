@@ -143,7 +143,7 @@ void genpass(LocalContext& context) {
         kBitsMax));
   }
   unsigned char bytes[kBitsMax / 8];
-  RAFTKV_CHECK(RAND_bytes(bytes, sizeof bytes) == 1, "the system gives no random numbers");
+  RAFTKV_CHECK(RAND_bytes(bytes, sizeof bytes) == 1, "could not obtain random bytes");
   const std::string digits = fmt::format("{:02x}", fmt::join(bytes, ""));
   context.reply.bulk(std::string_view(digits).substr(0, static_cast<size_t>(bits + 3) / 4));
 }

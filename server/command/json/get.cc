@@ -95,7 +95,7 @@ bool append_results(DataContext& context, std::string& out, const GetCall& call,
   for (const auto& [text, path] : call.paths) {
     if (!seen.insert(text).second) continue;
     out += out.empty() ? '{' : ',';
-    RAFTKV_CHECK(data::json::append_quoted(out, text), "a valid path is UTF-8");
+    RAFTKV_CHECK(data::json::append_quoted(out, text), "a parsed JSON path is not valid UTF-8");
     out += ':';
     if (!append_result(context, out, path, legacy, document)) return false;
   }

@@ -35,8 +35,8 @@ SnapshotChannel::~SnapshotChannel() {
 // --- sending ----------------------------------------------------------------------------------
 
 void SnapshotChannel::send(uint64_t to, std::shared_ptr<SnapshotSource> source, Done done) {
-  RAFTKV_CHECK(source != nullptr && done, "a transfer needs a source and a callback");
-  RAFTKV_CHECK(to != registry_.self_id(), "a snapshot to oneself");
+  RAFTKV_CHECK(source != nullptr && done, "a snapshot transfer lacks a source or a callback");
+  RAFTKV_CHECK(to != registry_.self_id(), "a node tried to send a snapshot to itself");
   outgoing_.push_back({.to = to, .source = std::move(source), .done = std::move(done)});
   schedule();
 }
@@ -184,16 +184,17 @@ void SnapshotChannel::begin() {
   receiver_waits_for_sinks_ = false;
   auto sink = options_.snapshots.offered(current_->from(), current_->offer());
   if (!sink) return current_->refuse(sink.error().text);
-  RAFTKV_CHECK(*sink != nullptr, "an accepted offer needs a sink");
+  RAFTKV_CHECK(*sink != nullptr, "a snapshot offer was accepted without a sink");
   LOG(INFO) << "receiving a snapshot of " << current_->offer().size << " bytes from peer "
             << current_->from();
   current_->start(std::move(*sink));
 }
 
 void SnapshotChannel::complete(SnapshotReceiver& receiver, std::unique_ptr<SnapshotSink> sink) {
-  RAFTKV_CHECK(options_.snapshots.received, "a host that takes offers must take snapshots");
+  RAFTKV_CHECK(options_.snapshots.received,
+               "the host accepts snapshot offers but has no callback for received snapshots");
   RAFTKV_CHECK(!installing_ && current_ == &receiver,
-               "only the current receiver completes, and only once");
+               "a snapshot receiver completed twice, or after it was replaced");
   installing_ = {.from = receiver.from(), .offer = receiver.offer()};
   LOG(INFO) << "received the snapshot from peer " << receiver.from();
   // The receiver may be gone when the host answers.
@@ -205,7 +206,7 @@ void SnapshotChannel::complete(SnapshotReceiver& receiver, std::unique_ptr<Snaps
 
 void SnapshotChannel::installed(const SnapshotResult& result) {
   if (stopping_) return;
-  RAFTKV_CHECK(installing_, "the result of a snapshot was said twice");
+  RAFTKV_CHECK(installing_, "a snapshot's result was reported while none was being installed");
   if (result) {
     LOG(INFO) << "installed the snapshot from peer " << installing_->from << " at index "
               << *result;

@@ -252,7 +252,8 @@ const std::string& FileSnapshotSink::path() const {
 }
 
 void FileSnapshotSink::run(std::function<void(State&)> work, std::function<void()> after) {
-  RAFTKV_CHECK(!state_->busy && !state_->ended, "one operation at a time, and none after abort()");
+  RAFTKV_CHECK(!state_->busy && !state_->ended,
+               "a snapshot sink was used while busy, or after it ended");
   state_->busy = true;
   on_pool(
       loop_, [state = state_, work = std::move(work)] { work(*state); },

@@ -8,7 +8,7 @@
 namespace raftkv::server {
 
 void encode_offer(const SnapshotOffer& offer, std::string& out) {
-  RAFTKV_CHECK(offer.size > 0u, "an empty file is not a snapshot");
+  RAFTKV_CHECK(offer.size > 0u, "an empty file was offered as a snapshot");
   RAFTKV_CHECK(offer.meta.size() <= kSnapshotMetaBytesMax, "a snapshot's description is too long");
   put_fixed<uint64_t>(out, offer.checksum);
   put_fixed<uint64_t>(out, offer.size);
@@ -69,7 +69,7 @@ Result<uint64_t> decode_ack(std::string_view payload) {
 }
 
 void encode_result(const SnapshotResult& result, std::string& out) {
-  RAFTKV_CHECK(!result || *result != 0, "no snapshot stands for index 0");
+  RAFTKV_CHECK(!result || *result != 0, "a snapshot result has index 0");
   put_fixed<uint64_t>(out, result ? *result : 0);
   if (!result) out.append(printable(result.error().text));
 }

@@ -70,7 +70,7 @@ void SnapshotReceiver::start(std::unique_ptr<SnapshotSink> sink) {
 }
 
 void SnapshotReceiver::on_sink_opened(uint64_t offset) {
-  RAFTKV_CHECK(offset <= offer_.size, "a sink that holds more than the whole");
+  RAFTKV_CHECK(offset <= offer_.size, "a snapshot sink holds more bytes than were offered");
   received_ = written_ = offset;
   state_ = State::kReceiving;
   since_ms_ = uv_now(loop_);

@@ -22,13 +22,14 @@ SnapshotSender::SnapshotSender(Shared& shared, Member peer, std::shared_ptr<Snap
       self_(std::make_shared<SnapshotSender*>(this)) {}
 
 SnapshotSender::~SnapshotSender() {
-  RAFTKV_CHECK(timers_open_ == 0 && stream_ == nullptr, "a snapshot's sender ends by `finished`");
+  RAFTKV_CHECK(timers_open_ == 0 && stream_ == nullptr,
+               "a snapshot sender was destroyed before it finished");
   *self_ = nullptr;
 }
 
 void SnapshotSender::start() {
   for (uv_timer_t* timer : {&timer_, &pace_timer_}) {
-    RAFTKV_CHECK(uv_timer_init(shared_.loop, timer) == 0, "libuv can't make a handle");
+    RAFTKV_CHECK(uv_timer_init(shared_.loop, timer) == 0, "could not initialize a libuv handle");
     timer->data = this;
     ++timers_open_;
   }

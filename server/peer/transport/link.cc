@@ -24,11 +24,12 @@ Link::Link(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& registry, 
       callbacks_(std::move(callbacks)) {}
 
 Link::~Link() {
-  RAFTKV_CHECK(!timer_open_ && stream_ == nullptr, "a link ends by stop()");
+  RAFTKV_CHECK(!timer_open_ && stream_ == nullptr,
+               "a peer link was destroyed before stop() completed");
 }
 
 void Link::start() {
-  RAFTKV_CHECK(uv_timer_init(loop_, &timer_) == 0, "libuv can't make a handle");
+  RAFTKV_CHECK(uv_timer_init(loop_, &timer_) == 0, "could not initialize a libuv handle");
   timer_.data = this;
   timer_open_ = true;
   delay_ms_ = options_.reconnect_min_ms;

@@ -88,7 +88,7 @@ Result<> PeerTransport::Impl::start() {
                               .tls = &tls_};
   if (options_.listens)
     RAFTKV_TRY(listener_.open(loop_, request, [this](int status) { accept(status); }));
-  RAFTKV_CHECK(uv_timer_init(loop_, &timer_) == 0, "libuv can't make a handle");
+  RAFTKV_CHECK(uv_timer_init(loop_, &timer_) == 0, "could not initialize a libuv handle");
   timer_.data = this;
   const uint64_t interval_ms = std::max<uint64_t>(
       1, std::min({options_.handshake_timeout_ms, options_.silence_max_ms,

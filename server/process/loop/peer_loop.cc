@@ -7,9 +7,10 @@
 namespace raftkv::server {
 
 PeerLoop::PeerLoop(uv_loop_t* main_loop, Mutex& lock) : lock_(lock) {
-  RAFTKV_CHECK(uv_loop_init(&loop_) == 0, "libuv can't make a loop");
+  RAFTKV_CHECK(uv_loop_init(&loop_) == 0, "could not initialize an event loop");
   input_.data = wake_.data = this;
-  RAFTKV_CHECK(uv_poll_init(main_loop, &input_, descriptor()) == 0, "libuv can't make a handle");
+  RAFTKV_CHECK(uv_poll_init(main_loop, &input_, descriptor()) == 0,
+               "could not initialize a libuv handle");
   uv_poll_start(&input_, UV_READABLE, [](uv_poll_t* input, int, int) {
     static_cast<PeerLoop*>(input->data)->has_input_ = true;
   });

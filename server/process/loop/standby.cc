@@ -19,7 +19,7 @@ Standby::Standby(PeerLoop& loop, Options options)
     : loop_(loop), options_(std::move(options)), stop_descriptor_(eventfd(0, EFD_CLOEXEC)) {
   RAFTKV_CHECK(stop_descriptor_ >= 0, "eventfd: " + std::generic_category().message(errno));
   RAFTKV_CHECK(pthread_getcpuclockid(pthread_self(), &main_cpu_clock_) == 0,
-               "a thread has a CPU clock");
+               "could not get the main thread's CPU clock");
   thread_ = std::thread([this] { run(); });
   pthread_setname_np(thread_.native_handle(), "standby");
 }

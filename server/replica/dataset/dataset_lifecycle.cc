@@ -33,7 +33,7 @@ bool DatasetLifecycle::may_be_discarded() const {
 }
 
 void DatasetLifecycle::load(LoadedState state) {
-  RAFTKV_CHECK(awaits(state.meta), "another snapshot was loaded than was due");
+  RAFTKV_CHECK(awaits(state.meta), "the loaded snapshot is not the awaited one");
   state_.restore(std::move(state));
   loading_snapshot_index_ = 0;
   load_is_due_ = false;

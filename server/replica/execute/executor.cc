@@ -80,7 +80,7 @@ void Executor::begin(Requester* requester, const View& view) {
   consensus_.read_clock();
   if (view.kind == View::Kind::kExecuted) {
     RAFTKV_CHECK(is_ready_leader(),
-                 "only a leader that has applied earlier terms runs ahead of the log");
+                 "an item ran ahead of the log on a node that is not a ready leader");
     ReplayInputs replay_inputs = state_.replay_inputs();
     replay_inputs.seed = consensus_.leading_term();
     // Items of the same millisecond share a stamp in the log.
@@ -117,7 +117,7 @@ Outcome Executor::end() {
   Outcome outcome{.gate = requester_ != nullptr ? requester_->last_gate : Gate{},
                   .logged = item_.wrote()};
   if (outcome.logged) {
-    RAFTKV_CHECK(!item_.stopped(), "an item takes effect as a whole or not at all");
+    RAFTKV_CHECK(!item_.stopped(), "a stopped item would take partial effect");
     bytes_since_expiry_ += item_.records().size();
     if (item_.flush()) batches_.begin_flush(*item_.flush(), item_.savepoint());
     outcome.gate.batch = batches_.add(item_.replay_inputs(), item_.records(), item_.savepoint(),

@@ -82,7 +82,7 @@ void Item::end() {
   undo.set_recording(false);
   if (!stopped()) {
     RAFTKV_CHECK(view_ != View::Kind::kExecuted || wrote() == (undo.position() != savepoint_),
-                 "an item is logged if and only if it has changed the state");
+                 "an item changed the state without being logged, or was logged without a change");
     return;
   }
   reply_.clear();
@@ -127,7 +127,7 @@ void Item::run(const CommandSpec& spec, Args args, uint32_t database, resp::Repl
       return show_shard(spec, reply);
     return on_result(state_.run_read(spec, args, database, clock_, reply, caller), spec, args);
   }
-  RAFTKV_CHECK(may_write_, "a write runs only in an item that was admitted as one");
+  RAFTKV_CHECK(may_write_, "a write ran in an item that was not admitted for writing");
   if (state_.in_import_mode() && !is_import_batch_ && unwrap(spec, args).spec->data != nullptr) {
     depend_on_all();
     return stop(read_only_error(state_.import().source()));
@@ -143,7 +143,8 @@ void Item::run(const CommandSpec& spec, Args args, uint32_t database, resp::Repl
 }
 
 void Item::run_as_logged(Args args, uint32_t database) {
-  RAFTKV_CHECK(requester_ == nullptr && may_write_, "only the node itself skips the checks");
+  RAFTKV_CHECK(requester_ == nullptr && may_write_,
+               "an unchecked write ran for a client, or in a read-only item");
   used_data_ = mandatory_ = true;
   auto unread = resp::ReplyBuffer::unread();
   resp::ReplyWriter reply(unread);

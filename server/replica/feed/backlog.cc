@@ -35,7 +35,8 @@ void Backlog::drop_before(uint64_t offset) {
 }
 
 Backlog::Slice Backlog::at(uint64_t offset) const {
-  RAFTKV_CHECK(begin() <= offset && offset < end_, "the backlog is kept for its readers");
+  RAFTKV_CHECK(begin() <= offset && offset < end_,
+               "a reader's offset is outside the replication backlog");
   const Chunk& chunk = *std::prev(std::ranges::upper_bound(chunks_, offset, {}, &Chunk::offset));
   return {std::string_view(chunk.recording.bytes).substr(offset - chunk.offset),
           chunk.recording.obstacles};

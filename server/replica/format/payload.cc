@@ -96,7 +96,7 @@ PayloadReader::Record PayloadReader::next() {
 
 Args PayloadReader::next_command() {
   const Record record = next();
-  RAFTKV_CHECK(record == Record::kCommand, "a payload has no command where one was put");
+  RAFTKV_CHECK(record == Record::kCommand, "a payload lacks an expected command");
   return args_;
 }
 

@@ -286,7 +286,7 @@ bool StateMachine::run_wrapped_command(const WrappedCommand& command, DataContex
     return done;
   }
   RAFTKV_CHECK(command.args.size() == outcome_of_eval("").size(),
-               "the log holds the reply of a script in RAFT.ONCE");
+               "a logged script reply of RAFT.ONCE has the wrong number of arguments");
   resp::ReplyBuffer text;
   text.text().assign(reply_of_outcome(command.args));
   resp::translate_reply(text, resp::Protocol::kResp3, reply);

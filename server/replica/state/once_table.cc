@@ -230,7 +230,7 @@ OnceTable::Answer OnceTable::arrived(uint64_t id, uint64_t sequence, uint64_t lo
 
 void OnceTable::executed(uint64_t id, uint64_t sequence, std::optional<std::string> reply) {
   const auto at = sessions_.find(id);
-  RAFTKV_CHECK(at != sessions_.end(), "a command was executed in a session that is not there");
+  RAFTKV_CHECK(at != sessions_.end(), "a command was executed in a session that does not exist");
   OnceSession& session = at->second;
   RAFTKV_CHECK(sequence >= session.acked && !session.was_executed(sequence),
                "a command of a session was executed twice");

@@ -224,7 +224,7 @@ void ShardState::learn(const Topology& other, DataContext& context, ImportState&
   ShardRecord next = record_;
   next.topology.merge(other);
   RAFTKV_CHECK(next.self().grant == record_.self().grant && (owned_ - next.owned()).empty(),
-               "a topology from outside changes neither this shard's grant nor its slots");
+               "a received topology changed this shard's grant or removed its slots");
   if (imports_slots() && next.topology.slots.newest(next.importing).epoch > next.import_epoch)
     end_slot_import(next, context, import);
   change_slots(std::move(next), context);
@@ -237,7 +237,7 @@ void ShardState::grant(const Topology& other, DataContext& context) {
     const ShardInfo* ours = topology().find(number);
     if (ours == nullptr || theirs.grant > ours->grant) next.topology.shards[number] = theirs;
   }
-  RAFTKV_CHECK(next.self() == record_.self(), "a shard never changes its own grant");
+  RAFTKV_CHECK(next.self() == record_.self(), "a shard changed its own grant");
   change(std::move(next), context.databases.undo());
   context.reply.ok();
 }
@@ -362,9 +362,9 @@ void ShardState::change(ShardRecord next, data::UndoLog& undo) {
   if (next == record_) return;
   RAFTKV_CHECK(
       (next.importing & next.owned()).empty() && next.importing.empty() == (next.import_epoch == 0),
-      "a shard imports only foreign slots, and in one epoch");
+      "a shard imports its own slots, or its import slots and epoch disagree");
   RAFTKV_CHECK(next.topology.is_live(next.number) || next.owned().empty(),
-               "a shard that has left owns no slot");
+               "a shard that has left still owns slots");
   if (undo.needs_record()) {
     undo.append(std::make_unique<Change>(*this, next.shared_version), sizeof(Change));
   } else {

@@ -109,7 +109,7 @@ std::string LeaderNoopPayload::encode() const {
 
 LeaderNoopPayload LeaderNoopPayload::decode(std::string_view bytes) {
   LeaderNoopPayload noop;
-  RAFTKV_CHECK(bytes.size() == sizeof noop, "a term begins in an unknown form");
+  RAFTKV_CHECK(bytes.size() == sizeof noop, "the first entry of a term has an unknown format");
   std::memcpy(&noop, bytes.data(), sizeof noop);
   return noop;
 }
@@ -139,7 +139,7 @@ class ChangeDetector final : public KeyListener {
 }  // namespace
 
 void StateMachine::advance_to(const raft::Entry& entry) {
-  RAFTKV_CHECK(entry.index == applied_index_ + 1, "an entry was handed out of order");
+  RAFTKV_CHECK(entry.index == applied_index_ + 1, "an entry was applied out of order");
   RAFTKV_CHECK(entry.time_us >= log_time_us_, "the log's clock ran backwards");
   applied_index_ = entry.index;
   has_committed_writes_ |= entry.kind == raft::EntryKind::kCommands;

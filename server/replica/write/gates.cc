@@ -16,7 +16,8 @@ void Gates::forget(GatedOutput& output) {
 }
 
 void Gates::committed(BatchNumber batch, raft::Index index) {
-  RAFTKV_CHECK(batch == committed_ + 1 && batch <= proposed_, "batches commit in their order");
+  RAFTKV_CHECK(batch == committed_ + 1 && batch <= proposed_,
+               "a batch committed out of order, or before it was proposed");
   committed_ = batch;
   committed_index_ = index;
   opened_ = true;

@@ -42,11 +42,11 @@ WriteBatches::WriteBatches(Consensus& consensus, data::UndoLog& undo, Gates& gat
 
 BatchNumber WriteBatches::add(const ReplayInputs& replay_inputs, std::string_view records,
                               data::UndoLog::Position begin, Writer* writer) {
-  RAFTKV_CHECK(consensus_.leading(), "only a leader has writes that are not committed");
+  RAFTKV_CHECK(consensus_.leading(), "a write was batched on a node that is not the leader");
   RAFTKV_CHECK(batches_.empty() || begin == batches_.back().end || batches_.back().payload.empty(),
-               "items enter the log in the order of their changes, and none is left out");
+               "an item's changes do not directly follow those of the previous item");
   RAFTKV_CHECK(batches_.empty() || replay_inputs.time_us >= batches_.back().time_us,
-               "the times of items do not run backwards");
+               "an item's time is earlier than that of the previous batch");
   // An entry is replayed in one piece, so it must not gather many long commands.
   if (has_open() && !batches_.back().payload.empty() &&
       replay_inputs.time_us > batches_.back().first_time_us + kBatchSpanUsMax) {
@@ -170,7 +170,7 @@ bool WriteBatches::propose_next() {
   const auto index = consensus_.propose(batch.sealed_payload, batch.time_us);
   if (!index) return false;
   RAFTKV_CHECK(in_flight_ == 0 || *index > batches_[in_flight_ - 1].index,
-               "batches enter the log in their order");
+               "batches entered the log out of order");
   batch.index = *index;
   consensus_.read_clock();  // the batch's last item may have taken long
   batch.proposed_us = consensus_.monotonic_us();
@@ -191,9 +191,10 @@ bool WriteBatches::is_oldest(const raft::Entry& entry) const {
 }
 
 std::optional<Flush> WriteBatches::commit_oldest() {
-  RAFTKV_CHECK(in_flight_ != 0, "only a batch in the log commits");
+  RAFTKV_CHECK(in_flight_ != 0, "a batch committed although none was in flight");
   Batch& batch = batches_.front();
-  RAFTKV_CHECK(batch.index <= consensus_.commit_index(), "a gate opens only at the commit");
+  RAFTKV_CHECK(batch.index <= consensus_.commit_index(),
+               "a gate would open before its batch is committed");
   std::optional<Flush> flush = std::move(batch.flush);
   committed_us_ = consensus_.monotonic_us();
   if (batch.alone_in_flight) {
@@ -221,7 +222,7 @@ bool WriteBatches::is_stalled(BatchNumber last) const {
 
 void WriteBatches::roll_back() {
   if (!batches_.empty()) undo_.roll_back(batches_.front().begin);
-  RAFTKV_CHECK(undo_.empty(), "each change in the undo log belongs to a batch");
+  RAFTKV_CHECK(undo_.empty(), "the undo log has changes that belong to no batch");
   batches_.clear();
   in_flight_ = unproposed_bytes_ = 0;
   delay_until_.reset();

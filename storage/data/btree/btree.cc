@@ -43,7 +43,7 @@ Cursor BTree::find(std::string_view key) const {
   Cursor cursor(root_);
   if (root_ == nullptr) return cursor;
   const Order order = form().order;
-  RAFTKV_CHECK(order != Order::kRank, "records of a list have no keys");
+  RAFTKV_CHECK(order != Order::kRank, "a tree that is ordered by rank was accessed by key");
   const Probe probe(order, key);
   if (order == Order::kHash) {
     // With kHash, the position that a missing key would have does not matter.
@@ -60,7 +60,8 @@ Cursor BTree::find_from(std::string_view key) const {
   MemoryCeiling::time_check_point();
   Cursor cursor(root_);
   if (size() == 0) return cursor;
-  RAFTKV_CHECK(form().order == Order::kHash || form().order == Order::kBytes, "keys have an order");
+  RAFTKV_CHECK(form().order == Order::kHash || form().order == Order::kBytes,
+               "an ordered lookup was made in a tree that is not ordered by key");
   cursor.go_to_key(Probe(form().order, key));
   cursor.settle();
   return cursor;
@@ -74,7 +75,8 @@ uint64_t BTree::scan(uint64_t cursor, uint64_t count,
     for (at = first(); at; at.next()) visit(at.record());
     return 0;
   }
-  RAFTKV_CHECK(form().order == Order::kHash, "a cursor is a hash");
+  RAFTKV_CHECK(form().order == Order::kHash,
+               "a hash cursor was used on a tree that is not ordered by hash");
   // Clients keep a cursor in a double, a signed integer or a Lua string of 14 digits, because
   // Redis's cursors are small. So a cursor has only the upper 31 bits of a hash.
   constexpr int kDroppedBits = 64 - 31;
@@ -97,7 +99,7 @@ uint64_t BTree::scan(uint64_t cursor, uint64_t count,
 bool BTree::put(const Record& record) {
   MemoryCeiling::time_check_point();
   const Order order = form().order;
-  RAFTKV_CHECK(order != Order::kRank, "records of a list have no keys");
+  RAFTKV_CHECK(order != Order::kRank, "a tree that is ordered by rank was accessed by key");
   const Probe probe(order, record.key);
   Cursor at(root_);
   const bool found = at.go_to_key(probe);
@@ -109,8 +111,8 @@ bool BTree::put(const Record& record) {
 void BTree::insert(uint64_t rank, const Record& record) {
   const Order order = form().order;
   RAFTKV_CHECK(order == Order::kRank || order == Order::kInserted,
-               "the order follows from the keys");
-  RAFTKV_CHECK(rank <= size(), "a record is put behind another one or in front of all");
+               "a record was inserted by rank into a tree that is ordered by key");
+  RAFTKV_CHECK(rank <= size(), "a record was inserted beyond the end of the tree");
   Cursor at(root_);
   at.go_to(rank);
   apply(at, record, Probe(order, record.key), false);
@@ -121,7 +123,8 @@ void BTree::replace(const Cursor& at, const Record& record) {
 }
 
 void BTree::apply(const Cursor& at, const Record& record, const Probe& probe, bool replaces) {
-  RAFTKV_CHECK(at.root_ == root_ && at.leaf_ != nullptr, "a cursor is not used after a change");
+  RAFTKV_CHECK(at.root_ == root_ && at.leaf_ != nullptr,
+               "a tree cursor is invalid, or was used after a change");
   const MemoryCeiling::UninterruptibleScope uninterruptible(record.key.size() +
                                                             record.value.size());
   if (Journal* journal = Journal::of(*this)) {
@@ -130,21 +133,22 @@ void BTree::apply(const Cursor& at, const Record& record, const Probe& probe, bo
   const Form form = root_->form();
   Page* right = change_page(root_, {record, probe, at.path_, at.position_, replaces});
   if (right == nullptr) return collapse_root();
-  RAFTKV_CHECK(root_->level + 1u < Cursor::kLevelsMax, "a tree is not so high");
+  RAFTKV_CHECK(root_->level + 1u < Cursor::kLevelsMax, "a tree exceeds its maximum height");
   InnerPage* root = InnerPage::create(root_->level + 1u, form, 2);
   root = InnerPage::insert(root, 0, root_);
   root_ = InnerPage::insert(root, 1, right);
 }
 
 void BTree::erase(const Cursor& at) {
-  RAFTKV_CHECK(at.root_ == root_ && at.leaf_ != nullptr, "a cursor is not used after a change");
+  RAFTKV_CHECK(at.root_ == root_ && at.leaf_ != nullptr,
+               "a tree cursor is invalid, or was used after a change");
   LazyFreeQueue lazy_free;
   erase(at, 1, lazy_free);
 }
 
 void BTree::erase(uint64_t rank, uint64_t number, LazyFreeQueue& lazy_free) {
   RAFTKV_CHECK(rank <= size() && number <= size() - rank,
-               "only records that are there can be erased");
+               "the range to erase extends beyond the end of the tree");
   if (number != 0) erase(at(rank), number, lazy_free);
 }
 
@@ -161,7 +165,8 @@ void BTree::erase(const Cursor& first, uint64_t number, LazyFreeQueue& lazy_free
 }
 
 void BTree::order_by_hash() {
-  RAFTKV_CHECK(form().order == Order::kInserted, "what has an order keeps it");
+  RAFTKV_CHECK(form().order == Order::kInserted,
+               "a tree that is not in insertion order was reordered");
   BTree ordered(Form{Order::kHash, form().value});
   for (Cursor at = first(); at; at.next()) ordered.put(at.record());
   *this = std::move(ordered);

@@ -68,7 +68,7 @@ OutsideRecord* make_outside(const Record& record, Form form, size_t packed) {
   const size_t size = sizeof(OutsideRecord) + packed;
   const size_t rounded = size_for_value(size, kUnit);
   RAFTKV_CHECK(rounded % kUnit == 0 && rounded / kUnit <= UINT32_MAX,
-               "a record's memory can be told");
+               "a record's memory size is misaligned or too large");
   auto* outside =
       new (allocate(rounded)) OutsideRecord{{}, static_cast<uint32_t>(rounded / kUnit), packed};
   pack(outside->data(), record, form);
@@ -266,7 +266,8 @@ void LeafPage::write(Position at, const Record& record, size_t packed, OutsideRe
 
 LeafPage* LeafPage::insert(LeafPage* page, Position at, const Record& record, uint8_t tag) {
   const Form form = page->form();
-  RAFTKV_CHECK(fits(record.value, form.value), "a record has the form of its pages");
+  RAFTKV_CHECK(fits(record.value, form.value),
+               "a record's value does not fit the format of its page");
   const size_t packed = packed_size(record, form);
   OutsideRecord* outside = packed > kRecordBytesMax ? make_outside(record, form, packed) : nullptr;
   const size_t bytes = outside == nullptr ? packed : sizeof(outside);
@@ -279,7 +280,8 @@ LeafPage* LeafPage::insert(LeafPage* page, Position at, const Record& record, ui
 
 LeafPage* LeafPage::replace(LeafPage* page, Position at, const Record& record) {
   const Form form = page->form();
-  RAFTKV_CHECK(fits(record.value, form.value), "a record has the form of its pages");
+  RAFTKV_CHECK(fits(record.value, form.value),
+               "a record's value does not fit the format of its page");
   const size_t packed = packed_size(record, form);
   OutsideRecord* outside = packed > kRecordBytesMax ? make_outside(record, form, packed) : nullptr;
   const size_t bytes = outside == nullptr ? packed : sizeof(outside);

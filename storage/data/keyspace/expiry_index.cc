@@ -9,8 +9,8 @@ namespace raftkv::data {
 void ExpiryIndex::add(TimeMs expiry, Entry* entry, uint64_t hash) {
   if (expiry == kNoExpiry) return;
   RAFTKV_CHECK(reinterpret_cast<uintptr_t>(entry) >> Item::kAddressBits == 0,
-               "an address has room for a part of a hash");
-  RAFTKV_CHECK(set_.emplace(expiry, entry, hash).second, "an entry is indexed once");
+               "an entry's address is too wide for the expiry index");
+  RAFTKV_CHECK(set_.emplace(expiry, entry, hash).second, "an entry is already in the expiry index");
   sum_ += expiry;
 }
 
@@ -22,14 +22,14 @@ void ExpiryIndex::remove(TimeMs expiry, Entry* entry, uint64_t hash) {
   } else {
     const Item item(expiry, entry, hash);
     RAFTKV_CHECK(set_.erase(item) == 1 || parked_.erase(item) == 1,
-                 "an entry with a TTL is indexed");
+                 "an entry with a TTL is missing from the expiry index");
   }
   sum_ -= expiry;
 }
 
 void ExpiryIndex::park(TimeMs expiry, Entry* entry, uint64_t hash) {
   const Item item(expiry, entry, hash);
-  RAFTKV_CHECK(set_.erase(item) == 1, "an entry is parked once");
+  RAFTKV_CHECK(set_.erase(item) == 1, "the entry to park is not indexed, or is already parked");
   parked_.insert(item);
 }
 

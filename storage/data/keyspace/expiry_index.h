@@ -69,7 +69,7 @@ class ExpiryIndex {
     auto at = set_.find(Item(expiry, entry, hash));
     if (at == set_.end()) {
       at = parked_.find(Item(expiry, entry, hash));
-      RAFTKV_CHECK(at != parked_.end(), "an entry with a TTL is indexed");
+      RAFTKV_CHECK(at != parked_.end(), "an entry with a TTL is missing from the expiry index");
     }
     entry = move();
     at->tagged = Item(expiry, entry, hash).tagged;

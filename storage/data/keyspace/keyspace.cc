@@ -30,7 +30,7 @@ uint64_t Keyspace::hash_seed() const {
 }
 
 void Keyspace::set_hash_seed(uint64_t hash_seed) {
-  RAFTKV_CHECK(size() == 0, "only an empty keyspace gets another seed");
+  RAFTKV_CHECK(size() == 0, "the hash seed was changed on a keyspace that is not empty");
   impl_->seed = hash_seed;
   clear();
 }
@@ -125,7 +125,7 @@ void Keyspace::replace_integer(std::string_view key, int64_t value) {
 }
 
 size_t Keyspace::write_range(std::string_view key, size_t offset, std::string_view bytes) {
-  RAFTKV_CHECK(offset + bytes.size() >= offset, "a range ends behind its start");
+  RAFTKV_CHECK(offset + bytes.size() >= offset, "the end of a string range overflows");
   const size_t end = offset + bytes.size();
   const uint64_t hash = impl_->look_up(key);
   Entry** slot = impl_->live->table.find(key, hash);
@@ -170,7 +170,7 @@ size_t Keyspace::write_range(std::string_view key, size_t offset, std::string_vi
 std::span<const BTree> trees_of(const Entry* entry, Type type) {
   static const Trees kNone;
   if (entry == nullptr) return {kNone.data(), traits_of(type).trees};
-  RAFTKV_CHECK(entry->type() == type, "the caller has checked the type");
+  RAFTKV_CHECK(entry->type() == type, "a value was accessed as the wrong type");
   return entry->trees();
 }
 
@@ -187,7 +187,7 @@ Keyspace::EditScope::EditScope(Keyspace& keyspace, std::string_view key, Type ty
     impl_.link(entry_, hash_);
   } else {
     entry_ = *slot;
-    RAFTKV_CHECK(entry_->type() == type, "the caller has checked the type");
+    RAFTKV_CHECK(entry_->type() == type, "a value was accessed as the wrong type");
     impl_.before_partial_change(*entry_, hash_);
     if (impl_.records()) journal_.emplace(trees_);
   }
@@ -261,7 +261,7 @@ void Keyspace::rename(std::string_view from, Keyspace& into, std::string_view to
   const MemoryCeiling::UninterruptibleScope uninterruptible(from.size() + to.size());
   const uint64_t hash = impl_->look_up(from);
   Entry* old = impl_->unlink(from, hash);
-  RAFTKV_CHECK(old != nullptr, "the caller has found the key before");
+  RAFTKV_CHECK(old != nullptr, "a key that was found earlier is missing");
   if (impl_->must_record(from, hash)) {
     impl_->record_entry(Entry::clone(*old), hash, old->own_memory());
   }
@@ -296,8 +296,9 @@ void Keyspace::replace_contents(Keyspace&& loaded) {
   Impl& from = *loaded.impl_;
   RAFTKV_CHECK(
       loaded.can_begin_scan(ScanKind::kSnapshot) && loaded.can_begin_scan(ScanKind::kDigest),
-      "no scan is active on contents that move");
-  RAFTKV_CHECK(impl_->undo == nullptr || impl_->undo->empty(), "no record needs the old contents");
+      "a keyspace's contents were moved during a scan");
+  RAFTKV_CHECK(impl_->undo == nullptr || impl_->undo->empty(),
+               "a keyspace's contents were replaced while the undo log refers to them");
   impl_->seed = from.seed;
   from.note_memory_change();
   auto fresh = std::exchange(from.live, std::make_unique<Impl::Contents>(from.seed));
@@ -336,7 +337,7 @@ size_t Keyspace::expire_due(TimeMs now, size_t limit,
       }
       if (expired == limit) return expired;
       if (on_expired) on_expired(key);
-      RAFTKV_CHECK(erase(key), "an indexed entry is in the table");
+      RAFTKV_CHECK(erase(key), "an entry of the expiry index is missing from the table");
       ++expired;
     }
   }
@@ -451,13 +452,13 @@ void Keyspace::reserve(size_t keys) {
 // --- scans and background work ------------------------------------------------------------------
 
 void Keyspace::begin_scan(ScanKind kind, std::function<void(const Entry&)> on_entry) {
-  RAFTKV_CHECK(impl_->undo == nullptr || impl_->undo->empty(), "a scan shows only committed state");
+  RAFTKV_CHECK(impl_->undo == nullptr || impl_->undo->empty(), "a scan began on uncommitted state");
   impl_->scan(kind).begin(impl_->live->table, std::move(on_entry));
   impl_->update_scan_state();
 }
 
 bool Keyspace::advance_scan(ScanKind kind, size_t entries) {
-  RAFTKV_CHECK(scan_active(kind), "only an active scan advances");
+  RAFTKV_CHECK(scan_active(kind), "an inactive scan was advanced");
   const bool more = impl_->scan(kind).advance(entries);
   if (!more) impl_->update_scan_state();
   return more;

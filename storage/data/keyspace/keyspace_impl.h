@@ -233,7 +233,7 @@ class Keyspace::Impl {
 
   Entry** must_find(std::string_view key, uint64_t hash) {
     Entry** slot = live->table.find(key, hash);
-    RAFTKV_CHECK(slot != nullptr, "the caller has found the key before");
+    RAFTKV_CHECK(slot != nullptr, "a key that was found earlier is missing");
     return slot;
   }
 

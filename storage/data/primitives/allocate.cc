@@ -39,7 +39,8 @@ void* allocate(size_t bytes) {
 }
 
 void* reallocate(void* old, size_t old_bytes, size_t bytes) {
-  RAFTKV_CHECK(!SlabPool::of(old_bytes) && !SlabPool::of(bytes), "a pool's piece is not resized");
+  RAFTKV_CHECK(!SlabPool::of(old_bytes) && !SlabPool::of(bytes),
+               "an allocation was resized from or to a size of the slab pool");
   count(bytes, old_bytes);
   void* memory = heap_reallocate(old, old_bytes, bytes);
   RAFTKV_CHECK(memory != nullptr, "the dataset is out of memory");
@@ -48,7 +49,7 @@ void* reallocate(void* old, size_t old_bytes, size_t bytes) {
 
 void* allocate_zeroed_lines(size_t bytes) {
   constexpr size_t kLine = 64;
-  RAFTKV_CHECK(bytes % kLine == 0, "whole cache lines are allocated");
+  RAFTKV_CHECK(bytes % kLine == 0, "an allocation is not a multiple of the cache line size");
   count(bytes);
   void* memory = heap_allocate_aligned(kLine, bytes);
   RAFTKV_CHECK(memory != nullptr, "the dataset is out of memory");

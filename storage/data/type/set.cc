@@ -27,7 +27,7 @@ uint64_t Set::Editor::rank_of(int64_t number) const {
   while (low < high) {
     const uint64_t middle = low + (high - low) / 2;
     const auto member = canonical_integer(at(middle).key());
-    RAFTKV_CHECK(member.has_value(), "the members of an intset are integers");
+    RAFTKV_CHECK(member.has_value(), "a member of an intset is not an integer");
     (*member < number ? low : high) = *member < number ? middle + 1 : middle;
   }
   return low;

@@ -84,7 +84,7 @@ void SortedSet::Editor::put(std::string_view member, double score) {
 }
 
 void SortedSet::Editor::set(std::string_view member, double score) {
-  RAFTKV_CHECK(!std::isnan(score), "a score is a number");
+  RAFTKV_CHECK(!std::isnan(score), "a score is NaN");
   notify_watcher<&EditWatcher::on_element_change>(member);
   score += 0.0;  // turns -0 into 0
   if (!members_.exists()) members_ = BTree(kSmallSortedSet, {member, PackedNumber(score).view()});
@@ -115,7 +115,7 @@ void SortedSet::Editor::erase_from_order(std::string_view member, double score) 
   BTree& order = is_small() ? members_ : order_;
   const Cursor it =
       is_small() ? order.find(member) : order.find(order_key(rank_key(score), member));
-  RAFTKV_CHECK(static_cast<bool>(it), "each member is in the tree by score");
+  RAFTKV_CHECK(static_cast<bool>(it), "a member is missing from the tree of scores");
   order.erase(it);
 }
 

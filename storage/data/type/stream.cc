@@ -134,7 +134,8 @@ void Stream::Editor::set_head(const Head& head) {
 
 void Stream::Editor::add(StreamId id, const NewEntry& entry) {
   const std::string key = id_key(id);
-  RAFTKV_CHECK(size() == 0 || entries_.last().key() < key, "a new entry has the highest ID");
+  RAFTKV_CHECK(size() == 0 || entries_.last().key() < key,
+               "a new stream entry's ID is not above the last ID");
   notify_watcher<&EditWatcher::entry_added>(id);
   if (size() == 0) metadata_tree_.put({record_key(StreamRecord::kNames), entry.names()});
   entries_.put({key, entry.packed()});

@@ -183,14 +183,14 @@ std::vector<StreamGroups::NamedInfo<StreamGroups::Consumer>> StreamGroups::consu
 
 std::string_view StreamGroups::name_of(uint64_t group) const {
   const Cursor at = metadata_tree_.find(record_key(Kind::kGroup, group));
-  RAFTKV_CHECK(static_cast<bool>(at), "the number is that of a group");
+  RAFTKV_CHECK(static_cast<bool>(at), "no consumer group has this number");
   return at.value().substr(sizeof(GroupState));
 }
 
 std::string_view StreamGroups::consumer_name(uint64_t group, uint64_t consumer) const {
   if (consumer == kReleased) return "";
   const Cursor at = metadata_tree_.find(record_key(Kind::kConsumer, group, consumer));
-  RAFTKV_CHECK(static_cast<bool>(at), "what is pending has a consumer");
+  RAFTKV_CHECK(static_cast<bool>(at), "a pending entry has no consumer");
   return at.value().substr(sizeof(ConsumerState));
 }
 

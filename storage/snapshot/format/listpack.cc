@@ -161,7 +161,8 @@ void ListpackWriter::append(std::string_view text) {
 
 std::string ListpackWriter::finish() {
   bytes_.push_back(kEnd);
-  RAFTKV_CHECK(bytes_.size() <= std::numeric_limits<uint32_t>::max(), "a listpack is small");
+  RAFTKV_CHECK(bytes_.size() <= std::numeric_limits<uint32_t>::max(),
+               "a listpack's size exceeds 32 bits");
   const auto size = static_cast<uint32_t>(bytes_.size());
   const auto count = static_cast<uint16_t>(std::min(count_, kCountUnknown));
   store_fixed(bytes_.data(), size);

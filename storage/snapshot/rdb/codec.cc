@@ -70,7 +70,7 @@ bool decode_module_value(ValueInput& input, data::ValueRef& value) {
 
 const TypeCodec& codec_of(data::Type type) {
   const TypeCodec* codec = codec_if_any(type);
-  RAFTKV_CHECK(codec != nullptr, "every container can be written");
+  RAFTKV_CHECK(codec != nullptr, "a container type has no RDB codec");
   return *codec;
 }
 

@@ -67,7 +67,8 @@ void RdbEncoder::raw(std::string_view text) {
   const auto header = static_cast<uint32_t>(block_.bytes.size() - offset);
   block_.bytes.append(text);
   if (text.size() <= kCompressAbove) return;
-  RAFTKV_CHECK(text.size() <= rdb::kStringBytesMax, "a string of a snapshot can be read back");
+  RAFTKV_CHECK(text.size() <= rdb::kStringBytesMax,
+               "a string is too long to be read back from a snapshot");
   block_.long_strings.push_back({offset, header, static_cast<uint32_t>(text.size())});
 }
 

@@ -18,7 +18,7 @@ Result<client::BackupOutcome> Process::back_up() {
     if (text.starts_with("the archive will have a gap")) ++world_.counts["gaps in the log"];
   };
   const auto outcome = client::run_backup(plan, *this);
-  RAFTKV_CHECK(threads_ == 0, "no thread outlasts its archiver");
+  RAFTKV_CHECK(threads_ == 0, "a thread outlived its archiver");
   plan.notify(outcome ? "ends" : "fails: " + outcome.error().text);
   return outcome;
 }

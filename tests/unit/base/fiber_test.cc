@@ -81,7 +81,7 @@ TEST(FiberDeathTest, RefusesWorkWhileItIsPaused) {
     Fiber fiber;
     for (int i = 0; i < 2; ++i) fiber.start([&] { fiber.yield(); });
   };
-  EXPECT_DEATH(start_twice(), "one piece of work");
+  EXPECT_DEATH(start_twice(), "fiber that is paused");
 }
 
 }  // namespace

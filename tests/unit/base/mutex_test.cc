@@ -10,7 +10,7 @@ TEST(MutexDeathTest, TheAssertionHoldsOnlyUnderTheLock) {
   mutex.lock();
   mutex.assert_held();
   mutex.unlock();
-  EXPECT_DEATH(mutex.assert_held(), "the caller holds the lock");
+  EXPECT_DEATH(mutex.assert_held(), "the calling thread does not hold the lock");
 }
 
 }  // namespace

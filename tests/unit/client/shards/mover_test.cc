@@ -60,7 +60,7 @@ TEST_F(SlotMover, TakesTheStepsOfAMigrationInTheirOrder) {
   EXPECT_EQ(mover.outcome().keys, 42U);
   EXPECT_EQ(mover.outcome().took, 19ms);
   EXPECT_EQ(mover.outcome().longest_pause, 3ms);
-  EXPECT_DEATH(static_cast<void>(mover.next(seen)), "has ended");
+  EXPECT_DEATH(static_cast<void>(mover.next(seen)), "after it ended");
 }
 
 // --- before an attempt ---------------------------------------------------------------------------

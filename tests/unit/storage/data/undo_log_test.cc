@@ -424,8 +424,8 @@ TEST_F(Undoing, AChangeWithoutARecordIsFatalWhileOthersAreNotCommitted) {
   begin();
   keyspace.set_string("k", "v");
   undo.set_recording(false);
-  EXPECT_DEATH(keyspace.erase("k"), "a change without a record");
-  EXPECT_DEATH(keyspace.begin_scan(ScanKind::kDigest, {}), "only committed state");
+  EXPECT_DEATH(keyspace.erase("k"), "undo recording is off");
+  EXPECT_DEATH(keyspace.begin_scan(ScanKind::kDigest, {}), "uncommitted state");
 }
 
 }  // namespace
