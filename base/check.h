@@ -20,7 +20,7 @@ namespace raftkv {
 
 }  // namespace raftkv
 
-// `message` is evaluated only if the check fails.
+// `message` describes the failure, not the expectation. It is evaluated only if the check fails.
 #define RAFTKV_CHECK(condition, message)               \
   do {                                                 \
     if (!(condition)) [[unlikely]]                     \

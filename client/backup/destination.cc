@@ -233,7 +233,7 @@ bool Destination::finish_upload() {
 }
 
 void Destination::start_check() {
-  RAFTKV_CHECK(may_report(), "an archiver reported on an archive that it has not held");
+  RAFTKV_CHECK(may_report(), "an archiver began to check an archive that it has not held");
   check_due_ = false;
   CheckInput input = std::exchange(next_check_, {});
   input.began = ports_.now();

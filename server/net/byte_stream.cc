@@ -315,7 +315,7 @@ void ByteStream::set_reading(bool reading) {
 }
 
 void ByteStream::await_input() {
-  RAFTKV_CHECK(!reading_, "the stream is already reading its input");
+  RAFTKV_CHECK(!reading_, "await_input() was called while the stream is reading");
   awaiting_input_ = true;
   watch_socket(true);
 }

@@ -10,6 +10,7 @@
 #include <filesystem>
 #include <thread>
 
+#include "base/check.h"
 #include "base/printable_key.h"
 #include "storage/disk/rename_new.h"
 #include "storage/disk/sync_directory.h"
@@ -59,6 +60,7 @@ Result<> RestoreOutput::stage(std::unique_ptr<OfflineState> state, const std::st
 }
 
 Result<std::unique_ptr<OfflineState>> RestoreOutput::take_back() {
+  RAFTKV_CHECK(!staged_.path.empty(), "a restored state was taken back before it was staged");
   auto state = load_state(staged_, "");
   ::unlink(staged_.path.c_str());
   return state;
@@ -77,6 +79,7 @@ Result<> RestoreOutput::copy_keys_to(data::Databases& databases) const {
 }
 
 Result<> RestoreOutput::publish(const std::string& path) {
+  RAFTKV_CHECK(!staged_.path.empty(), "a restored file was published before it was staged");
   const std::string& aside = staged_.path;
   if (::chmod(aside.c_str(), S_IRUSR | S_IWUSR) != 0 || !storage::rename_new(aside, path))
     return Failure(
@@ -85,6 +88,7 @@ Result<> RestoreOutput::publish(const std::string& path) {
 }
 
 Result<> RestoreOutput::write(OfflineState& state, const std::string& shard_id) {
+  RAFTKV_CHECK(directory_ != nullptr, "the restored state was written before open()");
   StateMachine& machine = state.machine;
   const storage::SnapshotHeader header{.meta = {.index = machine.applied_index(),
                                                 .term = state.term,

@@ -9,6 +9,7 @@
 #include <thread>
 #include <variant>
 
+#include "base/check.h"
 #include "server/command/core/pattern_results.h"
 #include "server/replica/format/digest_codec.h"
 #include "server/replica/format/payload.h"
@@ -224,6 +225,8 @@ Result<OfflineReplayResult> replay_to(const History& history, raft::Index target
     });
     if (!walked) return Failure(walked.error());
     if (!replay.error().empty()) return Failure(replay.error());
+    RAFTKV_CHECK((*state)->machine.applied_index() <= target,
+                 "the replay went past the restore target");
     history.release();
     return OfflineReplayResult{*std::move(state), replay.compared_index(), std::move(problems)};
   }

@@ -9,6 +9,7 @@
 #include <cerrno>
 #include <filesystem>
 
+#include "base/check.h"
 #include "storage/disk/file_error.h"
 #include "storage/disk/sync_directory.h"
 
@@ -114,6 +115,7 @@ Result<> ArchiveWriter::append(std::string_view records, raft::Index first, raft
 }
 
 Result<> ArchiveWriter::begin_segment(raft::Index first) {
+  RAFTKV_CHECK(!file_.valid(), "a segment was started while the previous segment is open");
   const std::string path = path_ + "/" + segment_name(first, 0);
   file_ = Descriptor(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, kOwnerOnly));
   if (!file_.valid()) return file_operation_error("create", path);
@@ -124,6 +126,7 @@ Result<> ArchiveWriter::begin_segment(raft::Index first) {
 }
 
 Result<> ArchiveWriter::write(std::string_view bytes) {
+  RAFTKV_CHECK(file_.valid(), "records were written while no segment is open");
   file_bytes_ += bytes.size();
   unsynced_ = true;
   while (!bytes.empty()) {
@@ -145,6 +148,7 @@ Result<> ArchiveWriter::sync() {
 Result<> ArchiveWriter::close_segment() {
   if (!file_.valid()) return {};
   RAFTKV_TRY(sync());
+  RAFTKV_CHECK(!unsynced_, "a segment would be closed before it is synced");
   file_.close();
   return rename_to_closed(segment_);
 }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/check.h"
 #include "base/wire.h"
 #include "server/replica/format/side_message.h"
 
@@ -33,6 +34,7 @@ bool LoginConfirmation::end_turn() {
   answer_requests();
   // Before its round a node may not even know that it belongs to a shard.
   if (!attempt_ || !gates_.is_open({.round = attempt_->round})) return false;
+  RAFTKV_CHECK(attempt_->round != 0, "logins would be confirmed without a ReadIndex round");
   attempt_->complete = has_caught_up(*attempt_);
   if (!attempt_->complete) request_version(*attempt_);
   return attempt_->complete;

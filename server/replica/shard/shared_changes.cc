@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/check.h"
 #include "base/wire.h"
 #include "server/replica/format/side_message.h"
 
@@ -10,6 +11,7 @@ namespace raftkv::server {
 std::string SharedChanges::begin_request(const ClientState& client, bool password_required,
                                          Args args, Ticket ticket) {
   const uint64_t id = ++last_id_;
+  RAFTKV_CHECK(!waiting_.contains(id), "two forwarded changes have the same request ID");
   waiting_.emplace(id, Waiting{client.id});
   std::string message(1, static_cast<char>(SideMessageType::kSharedChange));
   put_varint(message, id);
