@@ -6,6 +6,8 @@
 # Presets: release (the default, built in build/); dev (minimal optimization, fastest to compile), debug, asan, tsan,
 # coverage, clang, arm64 and pgo (each built in build-PRESET/). Official releases use pgo, which compiles the server
 # twice and runs three nodes in between to record a profile (see docs/reference/platforms.md).
+# The preset nounity compiles each file separately, which reveals missing includes.
+# Without targets, everything is built, including the tests.
 # Run scripts/bootstrap.sh first to install the build dependencies.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
@@ -16,8 +18,8 @@ case "${1:-}" in
 esac
 preset="${1:-release}"
 (($#)) && shift
-[[ "$preset" =~ ^(release|pgo|dev|debug|asan|tsan|coverage|clang|arm64)$ ]] ||
-  die "unknown preset '$preset'; use release, pgo, dev, debug, asan, tsan, coverage, clang or arm64"
+[[ "$preset" =~ ^(release|pgo|dev|nounity|debug|asan|tsan|coverage|clang|arm64)$ ]] ||
+  die "unknown preset '$preset'; use release, pgo, dev, nounity, debug, asan, tsan, coverage, clang or arm64"
 
 cd "$ROOT"
 dir="build-$preset"

@@ -6,7 +6,8 @@
 #   (nothing)         unit, log store and simulator tests, the rules for the source tree, and the integration tests,
 #                     with real processes. Needs no other server than Debian's Redis
 #   NAME              builds and runs only the tests that have NAME in the path of their file:
-#                     hash, server/peer, failover, unit
+#                     hash, server/peer, failover, unit. Any other name is looked up in the source paths, and
+#                     selects that module's tests: executor, server/replica/write/gates.cc
 #   --full            also the long tests, those that need a browser, Node.js or Prometheus, and each fuzz target
 #                     for 10 seconds
 #   --extra           only what --full adds, without the longest tests and the fuzz targets; .ci/run uses it

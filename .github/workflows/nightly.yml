@@ -45,6 +45,8 @@ jobs:
             run: scripts/test.sh --asan
           - name: tsan
             run: scripts/test.sh --tsan
+          - name: nounity
+            run: scripts/build.sh nounity
           - name: tidy
             run: scripts/dev/tidy.sh
           - name: simulator

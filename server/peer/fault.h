@@ -6,6 +6,8 @@
 #include <system_error>
 #include <utility>
 
+#include "base/error.h"
+
 namespace raftkv::server {
 
 inline std::unexpected<Error> fault(std::string text) {

@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "base/parse_number.h"
+
 namespace raftkv::server {
 namespace {
 
