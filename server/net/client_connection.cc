@@ -321,6 +321,7 @@ void ClientConnection::resume_execution(bool may_queue) {
     context_.login_bytes += kLoginOverheadBytes;
   }
   blocked_ = resume_ = throttled_ = false;
+  received_ms_ = uv_now(context_.loop);  // input may have arrived while the socket was not read
   context_.update_turn_clock();
   execute_from(input_.view(), false, may_queue);
   if (!logged_in_) context_.login_bytes += sink_->output().size() / kReplyBytesPerLoginByte;
@@ -354,7 +355,8 @@ void ClientConnection::force_reconnect() {
 
 bool ClientConnection::must_throttle() const {
   return sink_->state().outstanding >= context_.options.outstanding_commands_max ||
-         sink_->state().guesses_passwords || output_.full(*sink_);
+         sink_->state().guesses_passwords || safe_point_ == SafePoint::kHeld ||
+         output_.full(*sink_);
 }
 
 bool ClientConnection::reads_ahead() const {
@@ -368,6 +370,48 @@ bool ClientConnection::reads_ahead() const {
 void ClientConnection::may_resume() {
   resume_ = true;
   mark_dirty();
+}
+
+// --- the safe point ---------------------------------------------------------------------------
+
+bool ClientConnection::seek_safe_point(uint64_t waited_ms) {
+  if (safe_point_ == SafePoint::kHeld) return true;
+  if (waited_ms < context_.options.safe_point_timeout_ms && !is_at_safe_point(waited_ms)) {
+    safe_point_ = SafePoint::kSeeking;
+    return false;
+  }
+  release();
+  return true;
+}
+
+bool ClientConnection::is_at_safe_point(uint64_t waited_ms) const {
+  if (phase_ != Phase::kOpen || !logged_in_ || state().total_input_bytes == 0) return true;
+  if (in_transaction()) return false;
+  // Waiting is futile for a command such as BLPOP, or the RAFT.TRANSFER that caused all this.
+  if (state().subscriber != nullptr && state().subscriber->blocked()) return true;
+  if (input_.size() != 0) return false;
+  // RESP does not mark the end of a pipeline, so it is inferred from silence. A client that shares
+  // one connection between concurrent calls may never fall silent, and is not waited for as long.
+  const uint64_t timeout_ms = context_.options.safe_point_timeout_ms;
+  return uv_now(context_.loop) - received_ms_ >= timeout_ms / 10 || waited_ms >= timeout_ms / 2;
+}
+
+// A busy client answers its replies with the next pipeline at once. Without them it falls silent
+// as soon as it has sent the current one.
+bool ClientConnection::withholds_replies() const {
+  if (safe_point_ != SafePoint::kSeeking) [[likely]]
+    return false;
+  return phase_ == Phase::kOpen && !killed_ && !in_transaction() && input_.size() == 0 &&
+         !sink_->awaits_messages();
+}
+
+// A command that has begun must be able to finish. Its connection is held by a later call.
+void ClientConnection::hold() {
+  if (!blocked_) safe_point_ = SafePoint::kHeld;
+}
+
+void ClientConnection::release() {
+  if (std::exchange(safe_point_, SafePoint::kNone) != SafePoint::kNone) mark_dirty();
 }
 
 // --- memory -----------------------------------------------------------------------------------
@@ -452,7 +496,7 @@ void ClientConnection::write_replies() {
   }
   if (output_.exceeds_limit(*sink_)) return close_for_output();
   if (!blocked_) resume_ = false;
-  if (output_.flush(*sink_) != 0) return close();
+  if (!withholds_replies() && output_.flush(*sink_) != 0) return close();
   sending_ms_ = std::max(sending_ms_, context_.advance_clock());
   account_memory();
   if (killed_) return close();

@@ -72,6 +72,16 @@ class ClientConnection final : public SessionOwner, public Stranger, private Dup
   // Closes at once; unsent replies are lost. The sink must not call this.
   void close();
 
+  // Steers the connection to a safe point, where closing it interrupts neither a transaction nor a
+  // pipeline (docs/internals/network.md). True if it is there, or if `waited_ms`, the time since
+  // the planned work began, has reached safe_point_timeout_ms. Replies may be withheld while this
+  // returns false, so call it before each flush, and about once a millisecond.
+  bool seek_safe_point(uint64_t waited_ms);
+  // After seek_safe_point() has returned true: starts no further command.
+  void hold();
+  // Cancels seek_safe_point() and hold().
+  void release();
+
   // Called about once a second. Closes the connection if it has not logged in, was idle or has
   // lingered for too long, and frees buffers that it has not used lately.
   void housekeep();
@@ -102,6 +112,8 @@ class ClientConnection final : public SessionOwner, public Stranger, private Dup
     kClosed,     // the stream is closing
   };
 
+  enum class SafePoint : uint8_t { kNone, kSeeking, kHeld };
+
   // Input.
   std::span<char> space() override;
   void on_received(size_t bytes) override;
@@ -128,6 +140,11 @@ class ClientConnection final : public SessionOwner, public Stranger, private Dup
   bool reads_ahead() const;
   bool can_proceed() const;
 
+  // The safe point.
+  bool is_at_safe_point(uint64_t waited_ms) const;
+  bool in_transaction() const { return state().watched != 0 || state().multi_queued >= 0; }
+  bool withholds_replies() const;
+
   // Output and the end.
   void on_written(int status) override;
   void on_output_progress() override;
@@ -153,6 +170,7 @@ class ClientConnection final : public SessionOwner, public Stranger, private Dup
   ClientMemory memory_;  // its part of ConnectionContext::memory
 
   Phase phase_ = Phase::kOpen;
+  SafePoint safe_point_ = SafePoint::kNone;
   const ClientRoute route_;
   uint8_t declined_moves_ = 0;
   uint8_t open_streams_ = 1;     // 2 after move_to(), until socket_ has closed
@@ -172,7 +190,7 @@ class ClientConnection final : public SessionOwner, public Stranger, private Dup
   uint64_t execution_ms_ = 0;        // of its last reading and executing
   uint64_t sending_ms_ = 0;          // of the longest write since then
   uint64_t backlog_since_ms_ = 0;    // since when its output is full; 0: it is not
-  uint64_t received_ms_ = 0;         // loop time of the last input, or of start()
+  uint64_t received_ms_ = 0;         // loop time of the last input or resumption, or of start()
   uint64_t deadline_ms_ = 0;         // when to close, if input_ended_ or while lingering
   uint64_t anonymous_since_ms_ = 0;  // for the login timeout
   uint64_t paused_until_ms_ = 0;     // for ClientState::guesses_passwords

@@ -42,6 +42,7 @@ struct ClientOptions {
   size_t outstanding_commands_max = 16'384;  // then the client's next commands wait
   uint64_t login_timeout_ms = 30'000;        // from the connection to a successful AUTH
   uint64_t idle_timeout_s = 0;               // 0: never (Redis's timeout)
+  uint64_t safe_point_timeout_ms = 0;        // see ClientConnection::seek_safe_point()
   // How many keys the server remembers for client-side caching (tracking-table-max-keys). 0: any
   // number.
   uint64_t tracked_keys_max = 1'000'000;

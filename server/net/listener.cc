@@ -571,6 +571,29 @@ void ClientListener::serve_proxied(Multiplexer& proxy, uint64_t stream, int desc
 void ClientListener::disconnect_standalone() {
   impl_->disconnect_standalone();
 }
+bool ClientListener::hold_at_safe_points(bool standalone_only, uint64_t waited_ms) {
+  bool all = true;
+  for (const auto& [id, connection] : impl_->clients()) {
+    if (standalone_only && !connection->state().standalone) continue;
+    const bool safe = connection->seek_safe_point(waited_ms);
+    if (safe) connection->hold();
+    all &= safe;
+  }
+  return all;
+}
+void ClientListener::release_held() {
+  for (const auto& [id, connection] : impl_->clients()) connection->release();
+}
+bool ClientListener::close_at_safe_points(const Multiplexer& proxy, uint64_t waited_ms) {
+  bool all = true;
+  for (const auto& [id, connection] : impl_->clients()) {
+    if (!connection->multiplexed().is_attached_to(proxy)) continue;
+    const bool safe = connection->seek_safe_point(waited_ms);
+    if (safe) connection->force_reconnect();
+    all &= safe;
+  }
+  return all;
+}
 std::string_view ClientListener::reserve_proxy_slot(bool from_loopback) {
   return impl_->reserve_proxy_slot(from_loopback);
 }

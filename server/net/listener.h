@@ -66,6 +66,12 @@ class ClientListener {
   // Closes all connections of the standalone port, because this node no longer leads, so that their
   // clients reconnect. Each client first gets the replies that it waits for.
   void disconnect_standalone();
+  // Holds each connection that has reached a safe point, until release_held(). True if all have.
+  // ClientConnection::seek_safe_point() explains `waited_ms`, and how often to call this.
+  bool hold_at_safe_points(bool standalone_only, uint64_t waited_ms);
+  void release_held();
+  // Likewise, but for the connections that `proxy` carries, which are closed instead of held.
+  bool close_at_safe_points(const Multiplexer& proxy, uint64_t waited_ms);
   // Reserves a maxclients slot for a client that this node proxies to the leader. Returns an empty
   // string, or the error reply for the client if it is refused.
   std::string_view reserve_proxy_slot(bool from_loopback);

@@ -155,6 +155,7 @@ class MultiplexedStream final : public DuplexStream {
   // True until Owner::on_closed(). Then the stream may be attached again. While it is not attached,
   // only close() and reset() may be called, which do nothing.
   bool is_attached() const { return multiplexer_ != nullptr; }
+  bool is_attached_to(const Multiplexer& multiplexer) const { return multiplexer_ == &multiplexer; }
   // True if the other end has closed the stream, or the connection is over.
   bool has_hung_up() const { return hung_up_; }
   // At a relay: tells the server how much memory the client's pending input takes here.

@@ -7,11 +7,15 @@
 #include <utility>
 #include <vector>
 
+#include "server/replica/format/side_message.h"
 #include "server/sentinel/sentinel_session.h"
 #include "server/session/session.h"
 
 namespace raftkv::server {
 namespace {
+
+constexpr auto kStoppingMessage = static_cast<char>(SideMessageType::kStopping);
+constexpr uint64_t kSafePointPollUs = 1000;
 
 // Tells the image's health check how to reach a node that has no client port: the arguments for
 // redis-cli, one per line.
@@ -125,7 +129,16 @@ Result<> ClientPorts::bind_sentinel_port(Host& host, const std::string& listen_h
       });
 }
 
+void ClientPorts::hold_for_shutdown() {
+  hold_ = Hold{.since_ms = uv_now(loop_), .for_shutdown = true};
+}
+
 void ClientPorts::stop(const std::function<void()>& done) {
+  // Only the leader parses the commands of proxied clients, so only it can find their safe points.
+  const raft::NodeId leader = replica_->consensus().leader();
+  if (leader != 0 && leader != config_.node_id && standalone_->proxied() != 0) {
+    replica_->consensus().send_side_message(leader, std::string(1, kStoppingMessage));
+  }
   const auto one_done = [this, done] {
     if (--draining_ports_ == 0) done();
   };
@@ -144,7 +157,39 @@ void ClientPorts::propagate_leader_change() {
   standalone_->reset_silent_links([this](uint64_t node) {
     return replica_->consensus().silent_us(node).transform([](uint64_t us) { return us / 1000; });
   });
-  if (sentinel_) sentinel_->follow(leader.id, leader.term);
+  if (!sentinel_) return;
+  sentinel_->follow(
+      leader.id, leader.term,
+      replica_->leadership().transferring() || replica_->consensus().awaits_successor());
+}
+
+void ClientPorts::seek_safe_points() {
+  const Leadership& leadership = replica_->leadership();
+  if (!hold_ && leadership.transfer_awaits_clients()) hold_ = Hold{.since_ms = uv_now(loop_)};
+  if (hold_ && !hold_->for_shutdown && !leadership.transferring()) {
+    hold_.reset();
+    listener_->release_held();
+  }
+  if (hold_) {
+    hold_->reached = listener_->hold_at_safe_points(/*standalone_only=*/!hold_->for_shutdown,
+                                                    uv_now(loop_) - hold_->since_ms);
+  }
+  standalone_->dismiss_clients(
+      [this](uint64_t node) { return replica_->members().find(node) == nullptr; });
+  dismissing_ = !standalone_->close_dismissed_clients();
+}
+
+uint64_t ClientPorts::deadline_us() const {
+  const bool seeking = dismissing_ || (hold_ && !hold_->reached);
+  if (seeking) return replica_->monotonic_us() + kSafePointPollUs;
+  return replica_->leadership().transfer_awaits_clients() ? 0 : UINT64_MAX;
+}
+
+bool ClientPorts::on_side_message(raft::NodeId from, std::string_view message) {
+  if (!message.starts_with(kStoppingMessage))
+    return sentinel_ && sentinel_->on_side_message(from, message);
+  standalone_->dismiss_clients([from](uint64_t node) { return node == from; });
+  return true;
 }
 
 StandalonePort::Leader ClientPorts::current_leader() const {

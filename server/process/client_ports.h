@@ -10,6 +10,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 
 #include "base/error.h"
 #include "server/command/core/host.h"
@@ -38,6 +39,11 @@ class ClientPorts final : public ClientRegistry {
   Result<> probe_redis_ports();
   // Call this after the peer transport has started.
   Result<> bind_other_ports(Host& host, const BindHosts& hosts);
+  // Holds all connections at a safe point from now on, in preparation for stop().
+  void hold_for_shutdown();
+  // True once a leadership transfer or hold_for_shutdown() need not wait for any more clients.
+  bool at_safe_point() const { return hold_ && hold_->reached; }
+  // Asks the leader to close the connections that this node proxies, and closes all others.
   // Calls `done` when all connections have got their replies, or after --shutdown_grace_ms.
   void stop(const std::function<void()>& done);
 
@@ -45,6 +51,12 @@ class ClientPorts final : public ClientRegistry {
   void announce_ready();
   // Call this in each turn, before messages to peers and replies are sent.
   void propagate_leader_change();
+  // Call this next. It steers the connections that planned work will close to a safe point.
+  void seek_safe_points();
+  // When a turn is needed even without input, on the monotonic clock; UINT64_MAX: never.
+  uint64_t deadline_us() const;
+  // False if the message is not for these ports.
+  bool on_side_message(raft::NodeId from, std::string_view message);
   // Under the consensus lock: publishes whether this node accepts proxied clients.
   void publish_to_peer_loop() { serves_proxied_ = standalone_->serves_clients(); }
   bool has_pending_work() const {
@@ -66,6 +78,12 @@ class ClientPorts final : public ClientRegistry {
   bool kill(uint64_t id) override { return listener_->kill(id); }
 
  private:
+  struct Hold {
+    uint64_t since_ms = 0;  // loop time
+    bool for_shutdown = false;
+    bool reached = false;
+  };
+
   Result<> bind_sentinel_port(Host& host, const std::string& listen_host);
   Result<> listen_on_all(const std::vector<ListenRequest>& requests);
   StandalonePort::Leader current_leader() const;
@@ -79,6 +97,8 @@ class ClientPorts final : public ClientRegistry {
   std::optional<Sentinel> sentinel_;
   std::unique_ptr<ClientListener> listener_;
   std::unique_ptr<StandalonePort> standalone_;
+  std::optional<Hold> hold_;
+  bool dismissing_ = false;      // clients of a node that is leaving have yet to reach a safe point
   bool serves_proxied_ = false;  // under the consensus lock: as of the last turn
   bool owes_ready_line_ = false;
   int draining_ports_ = 0;  // after stop(): those that still have connections

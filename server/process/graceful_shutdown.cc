@@ -72,8 +72,8 @@ void GracefulShutdown::begin_transfer() {
   phase_ = Phase::kTransferringLeadership;
   replica_->executor().stop_script(kStoppingError);
   if (auto& sentinel = client_ports_.sentinel()) sentinel->stop();
-  transfer_deadline_us_ =
-      monotonic_clock_us() + 2 * config_.replica.raft.election_timeout_us + kSlowTransferUs;
+  transfer_deadline_us_ = monotonic_clock_us() + 2 * config_.replica.raft.election_timeout_us +
+                          kSlowTransferUs + config_.clients.safe_point_timeout_ms * 1000;
   transferring_ = replica_->leadership().transfer(0);
 }
 
@@ -87,8 +87,12 @@ void GracefulShutdown::advance() {
     begin_transfer();
   }
   if (phase_ == Phase::kRedirecting) return wait_for_quiet();
+  if (phase_ == Phase::kAwaitingSafePoint && client_ports_.at_safe_point()) return drain_clients();
   if (phase_ == Phase::kAwaitingAcks) return wait_for_acks();
   if (phase_ != Phase::kTransferringLeadership) return;
+  // Another script may have begun while the transfer was waiting for the clients.
+  if (replica_->leadership().transfer_holds_writes())
+    replica_->executor().stop_script(kStoppingError);
   const bool leads = replica_->consensus().status().role == raft::Role::kLeader;
   if (transferring_ && leads && replica_->leadership().transferring() &&
       monotonic_clock_us() < transfer_deadline_us_) {
@@ -108,11 +112,14 @@ void GracefulShutdown::wait_for_quiet() {
     quiet_since_us_ = now;
   }
   if (transferring_ && now < std::min(quiet_since_us_ + kQuietUs, redirect_deadline_us_)) return;
-  phase_ = Phase::kDraining;
-  drain_clients();
+  if (!replica_->is_leader()) return drain_clients();
+  // No other node has taken over, so clients are still writing here.
+  phase_ = Phase::kAwaitingSafePoint;
+  client_ports_.hold_for_shutdown();
 }
 
 void GracefulShutdown::drain_clients() {
+  phase_ = Phase::kDraining;
   client_ports_.stop([this] {
     phase_ = Phase::kAwaitingAcks;
     acks_deadline_us_ = monotonic_clock_us() + kPublishAckTimeoutUs;

@@ -2,7 +2,8 @@
 // snapshot, and still serves meanwhile. Then it transfers leadership, so that the cluster need not
 // wait for an election. Then commands are answered with MOVED until the clients have gone to the
 // new leader: if a command was never read, its client would not know whether it took effect. Then
-// the clients get the replies for which they still wait, and the peers get the published messages.
+// the remaining clients reach a safe point and get the replies for which they still wait, and the
+// peers get the published messages.
 // Last, the connections to the peers are closed. Main thread, without the consensus lock.
 #pragma once
 
@@ -28,6 +29,7 @@ class GracefulShutdown {
     kSaving,
     kTransferringLeadership,
     kRedirecting,
+    kAwaitingSafePoint,
     kDraining,
     kAwaitingAcks,
     kClosing

@@ -63,8 +63,7 @@ bool ReplicaEnvironment::on_process_message(raft::NodeId from, std::string_view 
                                             uint64_t waited_us) {
   if (authentication_.on_side_message(from, message)) return true;
   if (status_.monitor().on_side_message(from, message, waited_us)) return true;
-  auto& sentinel = client_ports_.sentinel();
-  return sentinel && sentinel->on_side_message(from, message);
+  return client_ports_.on_side_message(from, message);
 }
 
 void ReplicaEnvironment::leadership_changed(const raft::Status& status) {

@@ -56,6 +56,7 @@ class ReplicaEnvironment final : public ReplicaPorts, public ReplicaEvents {
     peers_.shards().send(to.peer_host, to.peer_port, std::move(envelope));
   }
   bool on_process_message(raft::NodeId from, std::string_view message, uint64_t waited_us) override;
+  bool clients_at_safe_point() const override { return client_ports_.at_safe_point(); }
   std::string why_rejected_by_members() const override {
     return bootstrap_.why_rejected_by_members();
   }

@@ -40,8 +40,8 @@ TurnLoop::NextTurn Server::run_turn() {
   if (replica_->dataset().may_be_discarded() && !shutdown_.requested()) {
     restart_after_error("its data diverged from the other nodes: " + storage_.differences().last);
   }
-  const uint64_t deadline_us =
-      std::min({replica_->next_deadline(), peers.deadline_us, shutdown_.deadline_us()});
+  const uint64_t deadline_us = std::min({replica_->next_deadline(), peers.deadline_us,
+                                         shutdown_.deadline_us(), client_ports_.deadline_us()});
   return {.more = more || peers.more || client_ports_.has_pending_work(),
           .deadline_us = deadline_us};
 }
@@ -64,6 +64,7 @@ bool Server::end_replica_turns() {
     authentication_.apply_user_changes();
     more |= forwarded_->advance();
     client_ports_.propagate_leader_change();
+    client_ports_.seek_safe_points();
     flush_peers();
     client_ports_.listener().flush();
     const bool relay_is_behind = client_ports_.listener().has_delayed_subscribers();

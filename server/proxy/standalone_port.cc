@@ -262,6 +262,7 @@ void StandalonePort::serve(OpenSocket socket, PeerProcess from) {
 // only while that node's messages are accepted, too.
 void StandalonePort::on_client(ProxyLink& link, uint64_t stream, const ClientSource& source) {
   if (!serves_clients() || !peers_.is_connected_from(link.from())) return;
+  if (dismissed_ms_.contains(&link)) return;
   clients_.serve_proxied(link.multiplexer(), stream, link.descriptor(), source);
 }
 
@@ -278,6 +279,22 @@ void StandalonePort::reset_silent_links(const SilenceOf& silence_of) {
                                << "that were proxied through it";
     }
   }
+}
+
+void StandalonePort::dismiss_clients(const std::function<bool(uint64_t)>& is_leaving) {
+  for (auto& [link, owned] : links_) {
+    const uint64_t node = link->from().node_id;
+    if (node == 0 || !is_leaving(node)) continue;
+    if (dismissed_ms_.try_emplace(link, uv_now(loop_)).second) link->retire();
+  }
+}
+
+bool StandalonePort::close_dismissed_clients() {
+  bool all = true;
+  for (const auto& [link, since_ms] : dismissed_ms_) {
+    all &= clients_.close_at_safe_points(link->multiplexer(), uv_now(loop_) - since_ms);
+  }
+  return all;
 }
 
 // --- time -------------------------------------------------------------------------------------
@@ -300,6 +317,7 @@ void StandalonePort::check() {
   // Closing only begins here, so nothing leaves the maps while they are walked.
   for (auto& [relay, entry] : proxies_) {
     if (abandoned) relay->end(kDrainMs);
+    if (stopping_ && now >= forward_until_ms_) relay->end(stop_deadline_ms_ - forward_until_ms_);
     if (overdue) relay->close();
     if (relay->is_opening() && has_waited_too_long(entry)) give_up(*relay);
     more |= relay->check();
@@ -398,6 +416,7 @@ void StandalonePort::gone(Relay& relay) {
 }
 
 void StandalonePort::gone(ProxyLink& link) {
+  dismissed_ms_.erase(&link);
   links_.erase(&link);
   finish_if_stopped();
 }
@@ -406,7 +425,8 @@ void StandalonePort::stop(uint64_t grace_ms, std::function<void()> done) {
   RAFTKV_CHECK(open_handles_ != 0 && !stopping_, "stop() without start(), or twice");
   stopping_ = true;
   done_ = std::move(done);
-  stop_deadline_ms_ = uv_now(loop_) + grace_ms;
+  forward_until_ms_ = uv_now(loop_) + clients_.options().safe_point_timeout_ms;
+  stop_deadline_ms_ = forward_until_ms_ + grace_ms;
   dialer_->cancel(std::exchange(dial_, 0));
   for (ListeningSocket& listener : listeners_) {
     if (!listener.is_open()) continue;
@@ -416,7 +436,9 @@ void StandalonePort::stop(uint64_t grace_ms, std::function<void()> done) {
     });
   }
   for (Relay* relay : std::exchange(waiting_, {})) relay->close_gracefully();
-  for (auto& [relay, entry] : proxies_) relay->end(grace_ms);
+  for (auto& [relay, entry] : proxies_) {
+    if (relay->is_opening()) relay->end(grace_ms);
+  }
   for (auto& [link, owned] : links_) link->retire();
   watch();
   ++open_handles_;

@@ -67,8 +67,9 @@ class StandalonePort final : private Relay::Owner, private ProxyLink::Owner {
   // After start(): also accepts clients at a unix socket (bind_unix_socket()), unless `path` is
   // empty.
   Result<> listen_unix(const std::string& path, uint32_t mode);
-  // Accepts no more, and closes each connection once its replies have passed or `grace_ms` is over;
-  // then `done`.
+  // Stops accepting clients, and gives the leader safe_point_timeout_ms to close the proxied ones
+  // (dismiss_clients()). Then closes each remaining connection once its replies have passed or
+  // `grace_ms` is over, and calls `done`.
   void stop(uint64_t grace_ms, std::function<void()> done);
 
   // Tells the port who leads; on a change it ends the connections to the old leader. Call it in
@@ -82,6 +83,11 @@ class StandalonePort final : private Relay::Owner, private ProxyLink::Owner {
   // `silence_of` gives the milliseconds since a node's last answer; nothing if it is no member.
   using SilenceOf = std::function<std::optional<uint64_t>(uint64_t node)>;
   void reset_silent_links(const SilenceOf& silence_of);
+  // On the leader: begins to close, each at a safe point, the connections proxied by the nodes for
+  // which `is_leaving` is true.
+  void dismiss_clients(const std::function<bool(uint64_t node)>& is_leaving);
+  // Continues that work; call it before each flush. While it returns false, call it again soon.
+  bool close_dismissed_clients();
 
   // The number of clients that this node proxies, or is about to.
   size_t proxied() const { return proxies_.size(); }
@@ -152,6 +158,8 @@ class StandalonePort final : private Relay::Owner, private ProxyLink::Owner {
   std::deque<Relay*> waiting_;  // for a leader, or for the link to it; oldest first
   // Those that this node has dialled, and those of nodes that proxy their clients to this one.
   std::unordered_map<ProxyLink*, std::unique_ptr<ProxyLink>> links_;
+  std::unordered_map<ProxyLink*, uint64_t> dismissed_ms_;  // loop time of dismiss_clients()
+
   ProxyLink* link_ = nullptr;                 // to last_known_, for new clients; null: none
   Dialer::Id dial_ = 0;                       // 0: none is in flight
   uint64_t retry_at_ms_ = 0;                  // clients wait until then, after a failure
@@ -162,6 +170,7 @@ class StandalonePort final : private Relay::Owner, private ProxyLink::Owner {
   LogThrottle failures_;
 
   bool stopping_ = false;
+  uint64_t forward_until_ms_ = 0;
   uint64_t stop_deadline_ms_ = 0;
   std::function<void()> done_;
 };

@@ -113,6 +113,7 @@ void Replica::on_side_message(const SharedCore::ReceivedSideMessage& arrived) {
       return shared_changes_.on_reply(std::string_view(message).substr(1));
     case SideMessageType::kNodeReport:
     case SideMessageType::kSentinel:
+    case SideMessageType::kStopping:
     case SideMessageType::kUserChanges:
     case SideMessageType::kUserChangesAck:
       consensus_.ports().on_process_message(from, message, monotonic_us() - arrived_us);

@@ -37,7 +37,8 @@ void Sentinel::tick(uint64_t interval_ms) {
   update();
 }
 
-void Sentinel::follow(uint64_t leader, uint64_t term) {
+void Sentinel::follow(uint64_t leader, uint64_t term, bool changing) {
+  const bool settled = std::exchange(leader_is_changing_, changing) && !changing;
   const bool changed = leader != leader_ || term != term_;
   if (!changed && waiting_clients_.empty() && !must_probe_) return;
   leader_ = leader;
@@ -50,6 +51,7 @@ void Sentinel::follow(uint64_t leader, uint64_t term) {
     send_hello(leader_);
   }
   update();
+  if (settled) wake_clients();
 }
 
 void Sentinel::stop() {
@@ -90,7 +92,7 @@ bool Sentinel::on_side_message(uint64_t from, std::string_view bytes) {
   if (!leads() || stopping_) return true;
   if (!message->replica_client.empty()) remember_replica_client(message->replica_client);
   if (message->transfer_term == term_) host_.cluster.transfer_leadership(0);
-  if (message->probe != 0) {
+  if (message->probe != 0 && !leader_is_changing_) {
     SentinelMessage answer = own_message();
     answer.answer = message->probe;
     peers_.send(from, answer.encode());
@@ -147,13 +149,18 @@ void Sentinel::update() {
     const bool down = !is_connected(id) || silent;
     if (std::exchange(node.down, down) != down) announce_health(node);
   }
-  if (remote_leader() == nullptr || leader_is_busy()) wake_clients();
+  if (!leader_is_changing_ && (remote_leader() == nullptr || leader_is_busy())) wake_clients();
   if (remote_leader() != nullptr || (leads() && !stopping_)) announce_master();
 }
 
 // --- clients -------------------------------------------------------------------------------------
 
 bool Sentinel::confirm_master(SessionOwner& client, uint64_t& probe) {
+  if (leader_is_changing_) {
+    probe = 0;
+    waiting_clients_.insert(&client);
+    return false;
+  }
   if (probe == 0) update();
   if (remote_leader() == nullptr) {
     claimed_master_as_follower_ |= !leads();

@@ -5,8 +5,11 @@
 // Some client libraries redial an address forever once they have got it. So a follower names the
 // leader only if the leader has answered a probe that was sent after the client had asked. While no
 // leader can be reached, a node names its own standalone port, where connections wait for the next
-// one. If that lasts, the master counts as down, and clients ask another Sentinel. Main thread
-// only.
+// one. If that lasts, the master counts as down, and clients ask another Sentinel.
+//
+// While the leader is being replaced, clients wait for its successor. Any other answer would soon
+// be revoked by +switch-master, upon which clients close connections with writes in flight.
+// Main thread only.
 #pragma once
 
 #include <cstdint>
@@ -60,7 +63,8 @@ class Sentinel {
   // nothing.
   void tick(uint64_t interval_ms);
   // Call this in each turn, before messages to peers and replies are sent. `leader` 0: none known.
-  void follow(uint64_t leader, uint64_t term);
+  // `changing`: a transfer or an election is about to yield another leader.
+  void follow(uint64_t leader, uint64_t term, bool changing);
   // True if follow() has work to do at once.
   bool has_pending_work() const { return must_probe_; }
   // Handles a side message from `from`. False if it is not a SentinelMessage.
@@ -118,6 +122,7 @@ class Sentinel {
   uint64_t term_ = 0;
   bool has_leader_ = false;  // it is this node, or there is a link to it
   uint64_t leaderless_ms_ = 0;
+  bool leader_is_changing_ = false;
   bool stopping_ = false;
 
   std::optional<Address> announced_master_;  // the master, as subscribers know it

@@ -53,7 +53,7 @@ Execution DataCommands::run(const Verdict& verdict, Args args) {
   }
   // The reply to a read would become a redirect when leadership is gone. Clients follow none for a
   // read without keys, such as SCAN, so that read waits like a write.
-  if ((verdict.needs & kNeedsSlot) == 0 && context_.replica.leadership().transferring() &&
+  if ((verdict.needs & kNeedsSlot) == 0 && context_.replica.leadership().transfer_holds_writes() &&
       context_.replica.is_leader()) {
     return context_.wait.begin(WaitReason::kWritable);
   }

@@ -829,6 +829,14 @@ constexpr SettingSpec kSettingSpecs[] = {
                 "position as reported in the nodes' logs. The command is skipped only if this is "
                 "set on all nodes. It is skipped even if it was acknowledged to the client. "
                 "Separate multiple commands with commas."},
+    {.name = "safe_point_timeout_ms",
+     .default_value = "200",
+     .unit = "ms",
+     .max = 5000,
+     .field = FIELD(clients.safe_point_timeout_ms),
+     .meaning = "How long a leadership transfer, a shutdown or the removal of a member waits for "
+                "clients to finish their current transaction or pipeline before it closes their "
+                "connections. Other clients can stall for this long. 0: do not wait."},
     {.name = "shutdown_grace_ms",
      .default_value = "1000",
      .unit = "ms",

@@ -38,6 +38,9 @@ class ReplicaPorts {
     (void)from, (void)message, (void)waited_us;
     return false;
   }
+  // False while a leadership transfer must wait, because it would close connections in the middle
+  // of a transaction or pipeline. The host limits the wait, and runs a turn when it is over.
+  virtual bool clients_at_safe_point() const { return true; }
   // True if the disk is full or nearly so, and no new write should be accepted. Called for each
   // write.
   virtual bool disk_full() const { return false; }

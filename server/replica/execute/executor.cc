@@ -55,8 +55,8 @@ bool Executor::may_read() const {
 }
 
 bool Executor::may_write_ignoring_back_pressure() const {
-  return idle() && has_applied_barriers() && !snapshot_due_ && !leadership_.transferring() &&
-         !dataset_.waits_for_snapshot();
+  return idle() && has_applied_barriers() && !snapshot_due_ &&
+         !leadership_.transfer_holds_writes() && !dataset_.waits_for_snapshot();
 }
 
 bool Executor::may_write() const {

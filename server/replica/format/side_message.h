@@ -20,6 +20,7 @@ enum class SideMessageType : uint8_t {
   kReplayLag = 11,    // apply/replay_lag.h
   kWallClock = 20,    // clock/clock_sync.h
   kSentinel = 21,     // server/sentinel/sentinel_message.h
+  kStopping = 22,     // no body; see ClientPorts::stop()
   kUserChanges = 30,  // these two: server/process/user_watch.h
   kUserChangesAck = 31,
   kSharedChange = 43,  // these two: shard/shared_changes.h

@@ -26,7 +26,8 @@ bool Leadership::transfer(raft::NodeId target) {
 void Leadership::transfer_if_disk_full() {
   if (consensus_.monotonic_us() < next_disk_transfer_us_ || !consensus_.ports().disk_full()) return;
   next_disk_transfer_us_ = consensus_.monotonic_us() + consensus_.options().full_disk_transfer_us;
-  transfer(0);
+  // No transaction can finish here, and repeated attempts must not stall the readers.
+  if (transfer(0)) transfer_.begin_draining(consensus_, consensus_.monotonic_us());
 }
 
 std::expected<raft::Index, raft::ChangeError> Leadership::change_members(
@@ -63,7 +64,7 @@ std::string Leadership::redirect(uint16_t slot) {
     default:
       break;
   }
-  if (consensus_.leading() && consensus_.is_leader() && !transferring()) {
+  if (consensus_.leading() && consensus_.is_leader() && !transfer_holds_writes()) {
     return "CLUSTERDOWN the leader cannot commit writes because too few nodes are persisting the "
            "log; try again";
   }

@@ -24,8 +24,10 @@ class Leadership {
   // Begins to transfer leadership to `target`, or to the fittest voter if that is 0.
   // False if that is not possible now.
   bool transfer(raft::NodeId target);
-  // While this is true, the node executes no write.
   bool transferring() const { return transfer_.active(); }
+  // A transfer first waits for ReplicaPorts::clients_at_safe_point(), and then holds all writes.
+  bool transfer_awaits_clients() const { return transfer_.awaits_clients(); }
+  bool transfer_holds_writes() const { return transfer_.holds_writes(); }
   // `drained`: all writes of this leader are committed.
   void advance_transfer(bool drained) {
     transfer_.advance(consensus_, drained, consensus_.monotonic_us());

@@ -1,6 +1,7 @@
-// Transfers leadership without errors for clients. First the writes in flight drain, while new ones
-// wait. Then the core starts the transfer (Ongaro's thesis, 3.10). Otherwise this node would step
-// down with writes whose outcome it could not report. Main thread only.
+// Transfers leadership without errors for clients. First the connections that the transfer will
+// close reach a safe point. Then the writes in flight drain, while new ones wait; otherwise this
+// node would step down with writes whose outcome it could not report. Then the core starts the
+// transfer (Ongaro's thesis, 3.10). Main thread only.
 #pragma once
 
 #include <cstdint>
@@ -15,13 +16,16 @@ class LeadershipTransfer {
   // no such voter answers, or if a transfer to another node is in progress. The transfer is
   // abandoned if the writes do not drain within two of the slowest syncs.
   bool begin(const Consensus& consensus, raft::NodeId target, raft::MonotonicUs now);
-  // While this is true, this node executes no write.
-  bool active() const { return active_; }
+  bool active() const { return phase_ != Phase::kNone; }
+  bool awaits_clients() const { return phase_ == Phase::kAwaitingClients; }
+  bool holds_writes() const { return phase_ >= Phase::kDraining; }
+  // Ends the wait for the clients, if there is one.
+  void begin_draining(const Consensus& consensus, raft::MonotonicUs now);
   // Call this once a turn while this node leads. `drained`: all its entries are applied.
   void advance(Consensus& consensus, bool drained, raft::MonotonicUs now);
   // When advance() must be called even if nothing else happens (0: now). UINT64_MAX: never.
   raft::MonotonicUs deadline(bool drained) const {
-    if (!active_ || started_in_core_) return UINT64_MAX;
+    if (phase_ != Phase::kDraining) return UINT64_MAX;
     return drained ? 0 : deadline_;
   }
 
@@ -29,12 +33,13 @@ class LeadershipTransfer {
   void end(raft::MonotonicUs now);
   // From a transfer until a new leader is known: the node that will most likely lead. Else 0.
   raft::NodeId successor(raft::MonotonicUs now) const {
-    return (active_ && started_in_core_) || now < successor_until_ ? successor_ : 0;
+    return phase_ == Phase::kInCore || now < successor_until_ ? successor_ : 0;
   }
 
  private:
-  bool active_ = false;
-  bool started_in_core_ = false;  // raft::Node::transfer() has succeeded
+  enum class Phase : uint8_t { kNone, kAwaitingClients, kDraining, kInCore };
+
+  Phase phase_ = Phase::kNone;
   raft::NodeId target_ = 0;
   uint64_t timeout_us_ = 0;
   raft::MonotonicUs deadline_ = 0;

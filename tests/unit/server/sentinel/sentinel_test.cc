@@ -82,8 +82,8 @@ class SentinelTest : public testing::Test {
     turn();
     deliver();
   }
-  void turn() {
-    for (const uint64_t id : up_) nodes_[id]->follow(leader_, term_);
+  void turn(bool changing = false) {
+    for (const uint64_t id : up_) nodes_[id]->follow(leader_, term_, changing);
   }
   void deliver() {
     for (; !notes_.empty(); notes_.pop_front()) {
@@ -146,6 +146,30 @@ TEST_F(SentinelTest, WithoutALeaderANodeNamesItselfAndLaterNobody) {
   EXPECT_EQ(client.ask(), address_of(2));
 }
 
+TEST_F(SentinelTest, DuringATransferClientsWaitForTheSuccessor) {
+  nodes_[1]->follow(1, 5, /*changing=*/true);
+  for (const uint64_t id : up_) EXPECT_EQ(client_of(id).ask(), "");
+  nodes_[3]->follow(1, 5, /*changing=*/false);
+  deliver();
+  leader_ = 0;
+  turn(/*changing=*/true);
+  elect(2, 6);
+  turn();
+  deliver();
+  for (SentinelClient& client : clients_) EXPECT_EQ(client.take(), address_of(2));
+}
+
+TEST_F(SentinelTest, AfterAFailedTransferClientsGetTheOldLeader) {
+  nodes_[1]->follow(1, 5, /*changing=*/true);
+  for (const uint64_t id : {1U, 2U}) EXPECT_EQ(client_of(id).ask(), "");
+  nodes_[2]->follow(1, 5, /*changing=*/false);
+  deliver();
+  turn();
+  nodes_[2]->tick(500);
+  deliver();
+  for (SentinelClient& client : clients_) EXPECT_EQ(client.take(), address_of(1));
+}
+
 TEST_F(SentinelTest, ABusyLeaderKeepsNoClientWaitingAndIsNoReasonForAFailover) {
   SentinelClient& subscriber = client_of(2);
   subscriber.call({"PSUBSCRIBE", "*"});
@@ -167,7 +191,7 @@ TEST_F(SentinelTest, ValkeysTermsAreKnown) {
 
 TEST_F(SentinelTest, AFailoverNeedsALeaderWithASentinelPort) {
   start(2, "0.0.0.0");
-  nodes_[2]->follow(1, 5);
+  nodes_[2]->follow(1, 5, /*changing=*/false);
   EXPECT_THAT(client_of(2).call({"SENTINEL", "FAILOVER", "m"}), HasSubstr("no Sentinel port"));
 }
 
