@@ -2,6 +2,7 @@
 #pragma once
 
 #include <algorithm>
+#include <string>
 #include <string_view>
 
 namespace raftkv {
@@ -12,6 +13,18 @@ constexpr char ascii_lower(char c) {
 
 constexpr char ascii_upper(char c) {
   return c >= 'a' && c <= 'z' ? static_cast<char>(c - 'a' + 'A') : c;
+}
+
+inline std::string lower_word(std::string_view word) {
+  std::string result(word);
+  for (char& c : result) c = ascii_lower(c);
+  return result;
+}
+
+inline std::string upper_word(std::string_view word) {
+  std::string result(word);
+  for (char& c : result) c = ascii_upper(c);
+  return result;
 }
 
 // Compares without regard to case.

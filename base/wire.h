@@ -125,6 +125,9 @@ class WireReader {
     return fail("integer overflow in ", what);
   }
 
+  uint32_t fixed32(const char* what) {
+    return static_cast<uint32_t>(load_little_endian(take(sizeof(uint32_t), what)));
+  }
   uint64_t fixed64(const char* what) { return load_little_endian(take(sizeof(uint64_t), what)); }
 
   // One byte with `count` flags.

@@ -15,7 +15,10 @@
 #include "base/plural.h"
 #include "base/printable_key.h"
 #include "storage/archive/shard_files.h"
+#include "storage/disk/file_error.h"
 #include "storage/disk/rename_new.h"
+#include "storage/disk/sync_directory.h"
+#include "storage/disk/write_all.h"
 #include "storage/snapshot/rdb/rdb_file.h"
 #include "storage/snapshot/rdb/rdb_payload.h"
 #include "storage/snapshot/rdb/rdb_reader.h"
@@ -36,10 +39,6 @@ constexpr std::string_view kSnapshotGoneCode = "NOSNAPSHOT";
 
 using Failure = std::unexpected<Error>;
 
-Failure disk_failure(const char* what, const std::string& path) {
-  return Failure(fmt::format("could not {} {}: {}", what, path, std::strerror(errno)));
-}
-
 // The new file, under a temporary name until commit().
 class AtomicFile {
  public:
@@ -55,38 +54,29 @@ class AtomicFile {
 
   Result<> open() {
     fd_ = ::open(temp_path_.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    if (fd_ < 0) return disk_failure("create", temp_path_);
+    if (fd_ < 0) return storage::file_operation_error("create", temp_path_);
     return {};
   }
   // Replaces the file by an empty one.
   Result<> reset() {
-    if (::unlink(temp_path_.c_str()) != 0) return disk_failure("remove", temp_path_);
+    if (::unlink(temp_path_.c_str()) != 0)
+      return storage::file_operation_error("remove", temp_path_);
     ::close(fd_);
     return open();
   }
   Result<> append(std::string_view bytes) {
-    while (!bytes.empty()) {
-      const ssize_t count = ::write(fd_, bytes.data(), bytes.size());
-      if (count < 0 && errno == EINTR) continue;
-      if (count < 0) return disk_failure("write", temp_path_);
-      bytes.remove_prefix(static_cast<size_t>(count));
-    }
+    if (!storage::write_all(fd_, bytes)) return storage::file_operation_error("write", temp_path_);
     return {};
   }
   // Syncs the file and gives it its final name.
   Result<> commit(bool replace) {
-    if (::fsync(fd_) != 0) return disk_failure("sync", temp_path_);
+    if (::fsync(fd_) != 0) return storage::file_operation_error("sync", temp_path_);
     const bool renamed = replace ? ::rename(temp_path_.c_str(), path_.c_str()) == 0
                                  : storage::rename_new(temp_path_, path_);
-    if (!renamed) return disk_failure("rename the temporary file to", path_);
+    if (!renamed) return storage::file_operation_error("rename the temporary file to", path_);
     renamed_ = true;
     const std::string folder = fs::path(path_).parent_path();
-    const int directory = ::open(folder.empty() ? "." : folder.c_str(), O_RDONLY | O_CLOEXEC);
-    if (directory < 0) return disk_failure("open", folder);
-    const int synced = ::fsync(directory);
-    ::close(directory);
-    if (synced != 0) return disk_failure("sync", folder);
-    return {};
+    return storage::sync_directory(folder.empty() ? "." : folder);
   }
   const std::string& temp_path() const { return temp_path_; }
 

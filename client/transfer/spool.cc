@@ -9,6 +9,8 @@
 #include <cstdlib>
 #include <system_error>
 
+#include "storage/disk/write_all.h"
+
 namespace raftkv::client {
 
 Result<> Spool::open(const std::string& folder) {
@@ -20,14 +22,10 @@ Result<> Spool::open(const std::string& folder) {
 }
 
 Result<> Spool::write(std::string_view bytes) {
-  while (!bytes.empty()) {
-    const ssize_t count = ::write(file_.get(), bytes.data(), bytes.size());
-    if (count < 0) return failure();
-    bytes.remove_prefix(static_cast<size_t>(count));
-    const std::lock_guard lock(mutex_);
-    written_ += static_cast<uint64_t>(count);
-    changed_.notify_one();
-  }
+  if (!storage::write_all(file_.get(), bytes)) return failure();
+  const std::lock_guard lock(mutex_);
+  written_ += bytes.size();
+  changed_.notify_one();
   return {};
 }
 

@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/ascii.h"
 #include "resp/inline_request.h"
 #include "server/lua/context.h"
 
@@ -17,17 +18,7 @@ std::unexpected<Error> library_header_error(std::string_view text) {
   return std::unexpected<Error>("ERR " + std::string(text));
 }
 
-char lower(char c) {
-  return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-}
-
 }  // namespace
-
-std::string lower_name(std::string_view name) {
-  std::string text(name);
-  std::ranges::transform(text, text.begin(), lower);
-  return text;
-}
 
 // Compiles the code as a function inside of a scope with a local `server`, and does not run it. The
 // function then has an upvalue exactly if the code refers to the global.
@@ -43,7 +34,7 @@ bool uses_valkey_name(std::string_view code) {
 
 bool is_library_name(std::string_view name) {
   const auto fits = [](char c) {
-    return (lower(c) >= 'a' && lower(c) <= 'z') || (c >= '0' && c <= '9') || c == '_';
+    return (ascii_lower(c) >= 'a' && ascii_lower(c) <= 'z') || (c >= '0' && c <= '9') || c == '_';
   };
   return !name.empty() && std::ranges::all_of(name, fits);
 }
@@ -62,7 +53,7 @@ Result<LibraryHead> read_library_head(std::string_view code) {
   }
   std::optional<std::string> name;
   for (const std::string_view part : std::span(parts).subspan(1)) {
-    if (lower_name(part.substr(0, kName.size())) != kName) {
+    if (lower_word(part.substr(0, kName.size())) != kName) {
       return library_header_error("Invalid metadata value given: " + std::string(part));
     }
     if (name)
@@ -72,7 +63,7 @@ Result<LibraryHead> read_library_head(std::string_view code) {
   if (!name) return library_header_error("Library name was not given");
   if (!is_library_name(*name)) return std::unexpected(std::string(kBadLibraryName));
   const std::string_view engine = parts[0].substr(kBegin.size());
-  if (lower_name(engine) != "lua")
+  if (lower_word(engine) != "lua")
     return library_header_error("Engine '" + std::string(engine) + "' not found");
   return LibraryHead{.name = std::move(*name), .bytes = end};
 }

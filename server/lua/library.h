@@ -55,6 +55,4 @@ inline constexpr char kBadLibraryName[] =
     "ERR Library names can only contain letters, numbers, or underscores(_) and must be at least "
     "one character long";
 
-std::string lower_name(std::string_view name);
-
 }  // namespace raftkv::lua

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/ascii.h"
 #include "server/lua/context.h"
 
 namespace raftkv::lua {
@@ -114,7 +115,7 @@ const char* add_function(lua_State* lua, Registrations& all, uint32_t flags) {
   const std::string_view description = string_at(lua, kDescription);
   if (!is_library_name(name)) return kBadLibraryName;
   Functions& functions = *all.functions;
-  std::string key = lower_name(name);
+  std::string key = lower_word(name);
   if (functions.contains(key)) return "ERR Function already exists in the library";
   Function function{.name = std::string(name), .flags = flags};
   if (!lua_isnil(lua, kDescription)) function.description = description;

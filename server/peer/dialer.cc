@@ -7,7 +7,6 @@
 #include <vector>
 
 #include "base/check.h"
-#include "server/peer/fault.h"
 #include "server/peer/handshake.h"
 #include "server/peer/peer_registry.h"
 
@@ -129,7 +128,7 @@ class Dialer::Attempt final : public FrameStream::Owner {
   // Closes the stream, which then calls on_closed().
   std::unexpected<Error> fail(const PeerError& error) {
     handshake_error_ = error;
-    return fault(error.text);
+    return std::unexpected<Error>(error.text);
   }
 
   PeerError::Code connection_failure() const {

@@ -12,7 +12,6 @@
 
 #include "base/check.h"
 #include "base/wire.h"
-#include "server/peer/fault.h"
 
 namespace raftkv::server {
 namespace {
@@ -129,7 +128,8 @@ Result<std::string_view> OutgoingHandshake::proved(std::string_view role,
       equal(proof, prove(secret_, channel_, {role, hello_, challenge_, said}))) {
     return said;
   }
-  return fault("wrong cluster secret: the process at this address is not a node of this cluster");
+  return std::unexpected(
+      "wrong cluster secret: the process at this address is not a node of this cluster");
 }
 
 // --- the acceptor -----------------------------------------------------------------------------
@@ -150,7 +150,7 @@ Result<Hello> IncomingHandshake::check(std::string_view proof) {
     return equal(proof, prove(secret, channel_, {kDiallerProofLabel, hello_, challenge_}));
   });
   if (known == secrets_.end()) {
-    return fault(
+    return std::unexpected(
         "wrong cluster secret: the peer is not a node of this cluster, "
         "or uses a different --cluster_secret_file");
   }

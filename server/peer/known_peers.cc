@@ -13,7 +13,7 @@
 #include <utility>
 
 #include "base/descriptor.h"
-#include "server/peer/fault.h"
+#include "storage/disk/file_error.h"
 #include "storage/disk/replace_file.h"
 
 namespace raftkv::server {
@@ -76,12 +76,14 @@ Result<KnownPeers> KnownPeers::open(const std::string& data_dir) {
     if (errno == ENOENT) return peers;
     return std::unexpected(
         fmt::format("could not read {}: {}; make it accessible to the user that runs this server",
-                    path, reason(errno)));
+                    path, storage::errno_text(errno)));
   }
   std::string text;
   for (char buffer[4096]; text.size() <= kKnownPeersBytesMax;) {
     const ssize_t got = ::read(file.get(), buffer, sizeof buffer);
-    if (got < 0) return std::unexpected(fmt::format("could not read {}: {}", path, reason(errno)));
+    if (got < 0)
+      return std::unexpected(
+          fmt::format("could not read {}: {}", path, storage::errno_text(errno)));
     if (got == 0) break;
     text.append(buffer, static_cast<size_t>(got));
   }

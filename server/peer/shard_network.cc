@@ -3,7 +3,6 @@
 #include <glog/logging.h>
 
 #include "server/net/sockets.h"
-#include "server/peer/fault.h"
 
 namespace raftkv::server {
 namespace {
@@ -40,7 +39,7 @@ class ShardNetwork::Connection final : private FrameStream::Owner {
 
  private:
   Result<> on_frame(const Frame& frame) override {
-    if (frame.type != FrameType::kShard) return fault("unexpected frame type");
+    if (frame.type != FrameType::kShard) return std::unexpected("unexpected frame type");
     network_.on_message_(frame.payload);
     return {};
   }

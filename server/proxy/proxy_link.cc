@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "base/tls/stream.h"
-#include "server/peer/fault.h"
 #include "server/peer/tagged_fields.h"
 
 namespace raftkv::server {
@@ -109,7 +108,7 @@ uint64_t ProxyLink::silent_ms(std::optional<uint64_t> known_ms) {
 
 Result<> ProxyLink::on_frame(const Frame& frame) {
   asked_ms_.reset();
-  if (frame.type != FrameType::kClients) return fault("unexpected frame type");
+  if (frame.type != FrameType::kClients) return std::unexpected("unexpected frame type");
   auto taken = multiplexer_.receive(frame.payload);
   LOG_IF(WARNING, !taken) << "closed the proxy connection with "
                           << format_address(stream_->remote_end()) << ": " << taken.error();

@@ -10,6 +10,7 @@
 
 #include "base/parse_number.h"
 #include "base/shard/topology.h"
+#include "base/text/split.h"
 #include "raft/membership.h"
 #include "server/command/cluster/member_context.h"
 #include "server/lua/interpreter.h"
@@ -26,16 +27,6 @@ namespace {
 // Leaves room for the "/N" that PeerNetwork appends for shard N.
 constexpr size_t kGivenClusterNameBytesMax = kClusterNameBytesMax - 3;
 static_assert(kShardsMax < 100);
-
-std::vector<std::string_view> split(std::string_view text, char separator) {
-  std::vector<std::string_view> parts;
-  for (size_t begin = 0; begin <= text.size();) {
-    const size_t end = std::min(text.find(separator, begin), text.size());
-    parts.push_back(text.substr(begin, end - begin));
-    begin = end + 1;
-  }
-  return parts;
-}
 
 bool is_plain_character(char c) {
   return c > ' ' && c <= '~' && c != ',';
@@ -106,8 +97,8 @@ std::optional<std::string> join_error(const Config& config) {
 Result<std::vector<CommandPosition>> parse_skip_command(std::string_view text) {
   std::vector<CommandPosition> commands;
   if (text.empty()) return commands;
-  for (const std::string_view one : split(text, ',')) {
-    const std::vector<std::string_view> parts = split(one, ':');
+  for (const std::string_view one : split_fields(text, ",")) {
+    const std::vector<std::string_view> parts = split_fields(one, ":");
     CommandPosition& command = commands.emplace_back();
     if (parts.size() != 2 || !parse_number(parts[0], command.index) ||
         !parse_number(parts[1], command.ordinal) || command.index == 0 || command.ordinal == 0) {
@@ -302,8 +293,8 @@ Result<std::vector<Member>> parse_cluster(std::string_view text) {
   std::vector<Member> members;
   std::set<uint64_t> ids;
   std::set<std::string> addresses;
-  for (std::string_view part : split(text, ',')) {
-    const std::vector<std::string_view> fields = split(part, '@');
+  for (std::string_view part : split_fields(text, ",")) {
+    const std::vector<std::string_view> fields = split_fields(part, "@");
     uint64_t id = 0;
     if (fields.size() != 3 || !parse_number(fields[0], id) || id == 0) {
       return wrong(

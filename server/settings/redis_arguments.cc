@@ -12,6 +12,7 @@
 #include "base/address.h"
 #include "base/parse_number.h"
 #include "base/settings_text.h"
+#include "base/text/split.h"
 #include "resp/inline_request.h"
 #include "server/command/acl/acl_file.h"
 #include "server/command/core/local_text.h"
@@ -233,7 +234,7 @@ Result<> RedisTranslator::add_user(const Values& values) {
 
 Result<> RedisTranslator::set_bind(std::string_view addresses) {
   redis_.bind.clear();
-  for (const std::string_view address : acl::split_words(addresses, " ")) {
+  for (const std::string_view address : split_words(addresses, " ")) {
     const std::string_view host = address.substr(address.starts_with('-') ? 1 : 0);
     if (host != "*" && host != "::*" && !is_host(host)) {
       return wrong(fmt::format("'{}' is not an IP address or a hostname", host));

@@ -7,7 +7,7 @@
 #include <array>
 #include <utility>
 
-#include "server/command/acl/user.h"
+#include "base/text/split.h"
 #include "server/command/config/shared_setting.h"
 #include "server/settings/setting_table.h"
 
@@ -129,7 +129,7 @@ constexpr std::pair<std::string_view, std::string_view> kValkeyNames[] = {
     {"log-format", "log_format"}};
 
 bool lists_name(std::string_view names, std::string_view name) {
-  return std::ranges::count(acl::split_words(names, " "), name) != 0;
+  return std::ranges::count(split_words(names, " "), name) != 0;
 }
 
 }  // namespace
@@ -169,8 +169,8 @@ std::string directives_markdown() {
                             rule.harmless.empty() ? "" : fmt::format(" unless `{}`", rule.harmless),
                             rule.advice);
     }
-    text += fmt::format("| `{}` | {} |\n", fmt::join(acl::split_words(rule.names, " "), "`, `"),
-                        outcome);
+    text +=
+        fmt::format("| `{}` | {} |\n", fmt::join(split_words(rule.names, " "), "`, `"), outcome);
   }
   return text;
 }

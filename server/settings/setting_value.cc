@@ -7,6 +7,7 @@
 
 #include "base/error.h"
 #include "base/parse_number.h"
+#include "base/text/split.h"
 #include "server/command/core/local_text.h"
 #include "server/command/inspection/latency_text.h"
 #include "server/settings/config.h"
@@ -49,18 +50,8 @@ std::optional<uint64_t> parse_memory(std::string_view text) {
   return usable_memory() / 100 * *percent;
 }
 
-std::vector<std::string_view> split_choices(std::string_view choices) {
-  std::vector<std::string_view> words;
-  while (!choices.empty()) {
-    const size_t end = std::min(choices.find(' '), choices.size());
-    words.push_back(choices.substr(0, end));
-    choices.remove_prefix(std::min(end + 1, choices.size()));
-  }
-  return words;
-}
-
 std::optional<uint64_t> parse_choice(std::string_view choices, std::string_view text) {
-  const std::vector<std::string_view> words = split_choices(choices);
+  const std::vector<std::string_view> words = split_words(choices, " ");
   for (size_t place = 0; place < words.size(); ++place) {
     if (same_word(words[place], text)) return place;
   }
@@ -157,7 +148,7 @@ std::string limits_text(const SettingSpec& spec) {
 }
 
 std::string choices_text(const SettingSpec& spec) {
-  return fmt::format("{}", fmt::join(split_choices(spec.choices), ", "));
+  return fmt::format("{}", fmt::join(split_words(spec.choices, " "), ", "));
 }
 
 SettingValue current_value(const SettingSpec& spec, const Config& config) {
@@ -178,7 +169,7 @@ std::string setting_text(const SettingSpec& spec, const SettingValue& value) {
   if (spec.or_minus_one && number == UINT64_MAX) return "-1";
   if (spec.kind == Kind::kOctal) return with_unit(spec, number);
   if (spec.kind == Kind::kSwitch) return number != 0 ? "yes" : "no";
-  if (spec.kind == Kind::kChoice) return std::string(split_choices(spec.choices)[number]);
+  if (spec.kind == Kind::kChoice) return std::string(split_words(spec.choices, " ")[number]);
   return std::to_string(number);
 }
 

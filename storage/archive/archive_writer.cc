@@ -12,6 +12,7 @@
 #include "base/check.h"
 #include "storage/disk/file_error.h"
 #include "storage/disk/sync_directory.h"
+#include "storage/disk/write_all.h"
 
 namespace raftkv::storage {
 namespace {
@@ -129,12 +130,7 @@ Result<> ArchiveWriter::write(std::string_view bytes) {
   RAFTKV_CHECK(file_.valid(), "records were written while no segment is open");
   file_bytes_ += bytes.size();
   unsynced_ = true;
-  while (!bytes.empty()) {
-    const ssize_t count = ::write(file_.get(), bytes.data(), bytes.size());
-    if (count < 0 && errno == EINTR) continue;
-    if (count < 0) return file_operation_error("write", segment_.path);
-    bytes.remove_prefix(static_cast<size_t>(count));
-  }
+  if (!write_all(file_.get(), bytes)) return file_operation_error("write", segment_.path);
   return {};
 }
 

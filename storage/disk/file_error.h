@@ -11,11 +11,16 @@
 
 namespace raftkv::storage {
 
+// Like strerror(), but safe on any thread.
+inline std::string errno_text(int error) {
+  return std::generic_category().message(error);
+}
+
 // The error of a system call, such as "could not open PATH: Permission denied" for verb "open".
 inline std::unexpected<Error> file_operation_error(const char* verb, const std::string& path,
                                                    int error = errno) {
-  return make_error(code_of_errno(error), fmt::format("could not {} {}: {}", verb, path,
-                                                      std::generic_category().message(error)));
+  return make_error(code_of_errno(error),
+                    fmt::format("could not {} {}: {}", verb, path, errno_text(error)));
 }
 
 }  // namespace raftkv::storage

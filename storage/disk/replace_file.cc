@@ -11,21 +11,9 @@
 #include <filesystem>
 
 #include "storage/disk/sync_directory.h"
+#include "storage/disk/write_all.h"
 
 namespace raftkv::storage {
-namespace {
-
-bool write_and_sync(int fd, std::string_view content) {
-  while (!content.empty()) {
-    const ssize_t put = ::write(fd, content.data(), content.size());
-    if (put < 0 && errno == EINTR) continue;
-    if (put < 0) return false;
-    content.remove_prefix(static_cast<size_t>(put));
-  }
-  return ::fsync(fd) == 0;
-}
-
-}  // namespace
 
 Result<> replace_file(const std::string& path, std::string_view content, unsigned mode) {
   struct stat old{};
@@ -40,7 +28,7 @@ Result<> replace_file(const std::string& path, std::string_view content, unsigne
   const int fd = ::open(draft.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, mode);
   if (fd < 0) return failed();
   const bool kept_rights = !exists || ::fchmod(fd, old.st_mode & 07777) == 0;
-  const bool written = kept_rights && write_and_sync(fd, content);
+  const bool written = kept_rights && write_all(fd, content) && ::fsync(fd) == 0;
   const int error = errno;
   ::close(fd);
   errno = error;

@@ -20,7 +20,9 @@
 #include "base/check.h"
 #include "base/descriptor.h"
 #include "base/parse_number.h"
+#include "storage/disk/file_error.h"
 #include "storage/disk/replace_file.h"
+#include "storage/disk/sync_directory.h"
 
 namespace raftkv::storage {
 namespace {
@@ -46,10 +48,6 @@ constexpr std::string_view kNoCluster = "none";
 constexpr size_t kSectorBytes = 4096;
 // Enough for the most voters, with the longest host names.
 constexpr size_t kIdentityFileBytesMax = 16 * kSectorBytes;
-
-std::string reason(int error) {
-  return std::generic_category().message(error);
-}
 
 class HeldLock : public DirectoryLock {
  public:
@@ -239,7 +237,7 @@ Result<Descriptor> acquire_directory_lock(const std::string& path) {
         fmt::format(
             "the data directory {} is not writable: {} ({}); make it accessible to the user "
             "that runs this server, or specify a different --data_dir",
-            path, reason(error), kLockFile));
+            path, errno_text(error), kLockFile));
   }
   if (::flock(lock.get(), LOCK_EX | LOCK_NB) != 0) {
     if (errno == EWOULDBLOCK) {
@@ -253,7 +251,7 @@ Result<Descriptor> acquire_directory_lock(const std::string& path) {
         ErrorCode::kIo,
         fmt::format(
             "could not lock the data directory {}: {}; use a file system that supports flock", path,
-            reason(errno)));
+            errno_text(errno)));
   }
   const std::string pid = fmt::format("{}\n", ::getpid());
   if (::pwrite(lock.get(), pid.data(), pid.size(), 0) != static_cast<ssize_t>(pid.size()) ||
@@ -263,14 +261,9 @@ Result<Descriptor> acquire_directory_lock(const std::string& path) {
         code_of_errno(error),
         fmt::format("the data directory {} is not writable: {} ({}); free up disk space, "
                     "or specify a different --data_dir",
-                    path, reason(error), kLockFile));
+                    path, errno_text(error), kLockFile));
   }
   return lock;
-}
-
-bool fsync_directory(const std::string& path) {
-  const Descriptor fd(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  return fd.valid() && ::fsync(fd.get()) == 0;
 }
 
 // Writes the IDENTITY file atomically and durably: a crash never leaves a partial one.
@@ -284,8 +277,9 @@ Result<> write_record(const std::string& path, const Record& record) {
   }
   // The parent may belong to another user, so that this process can't open it. Then the sync of
   // `path` itself must be enough.
-  if (!fsync_directory(parent) && errno != EACCES) {
-    return make_error(ErrorCode::kIo, fmt::format("could not sync {}: {}", parent, reason(errno)));
+  if (!sync_directory(parent) && errno != EACCES) {
+    return make_error(ErrorCode::kIo,
+                      fmt::format("could not sync {}: {}", parent, errno_text(errno)));
   }
   return {};
 }
@@ -299,12 +293,13 @@ Result<std::optional<Record>> read_record(const std::string& path) {
     return make_error(
         ErrorCode::kIo,
         fmt::format("could not read {}: {}; make it accessible to the user that runs this server",
-                    file, reason(errno)));
+                    file, errno_text(errno)));
   }
   std::string text(kIdentityFileBytesMax, '\0');
   const ssize_t size = ::read(fd.get(), text.data(), text.size());
   if (size < 0) {
-    return make_error(ErrorCode::kIo, fmt::format("could not read {}: {}", file, reason(errno)));
+    return make_error(ErrorCode::kIo,
+                      fmt::format("could not read {}: {}", file, errno_text(errno)));
   }
   text.resize(static_cast<size_t>(size));
   auto record = decode_either_copy(text);
@@ -414,18 +409,19 @@ Result<> mark_log_created(const std::string& path) {
   if (record->log_made) return {};
   // The log's directory entry must be durable before the mark is. After a crash a mark without a
   // log would mean that the log was lost.
-  if (!fsync_directory(path)) {
-    return make_error(ErrorCode::kIo, fmt::format("could not sync {}: {}", path, reason(errno)));
+  if (!sync_directory(path)) {
+    return make_error(ErrorCode::kIo,
+                      fmt::format("could not sync {}: {}", path, errno_text(errno)));
   }
   return write_record(path, {.identity = record->identity, .log_made = true});
 }
 
 Result<> begin_setting_aside(const std::string& path) {
   const std::string draft = path + "/" + kSetAsidePartialDirectory;
-  if (::mkdir(draft.c_str(), 0777) == 0 && fsync_directory(path)) return {};
+  if (::mkdir(draft.c_str(), 0777) == 0 && sync_directory(path)) return {};
   const int error = errno;
   return make_error(code_of_errno(error),
-                    fmt::format("could not create {}: {}", draft, reason(error)));
+                    fmt::format("could not create {}: {}", draft, errno_text(error)));
 }
 
 Result<std::string> finish_setting_aside(const std::string& path) {
@@ -437,7 +433,7 @@ Result<std::string> finish_setting_aside(const std::string& path) {
         ErrorCode::kIo,
         fmt::format("could not move {} into {}: {}; move it out of the data directory manually and "
                     "restart the node",
-                    what, draft, reason(errno)));
+                    what, draft, errno_text(errno)));
   };
   for (;;) {
     const auto name = RAFTKV_TRY(find_foreign_file(path));
@@ -451,10 +447,10 @@ Result<std::string> finish_setting_aside(const std::string& path) {
   }
   // Syncs the moves before renaming "removed-partial": that name makes the next start finish them
   // after a crash.
-  if (!fsync_directory(draft) || !fsync_directory(path) ||
-      ::rename(draft.c_str(), folder.c_str()) != 0 || !fsync_directory(path)) {
-    return make_error(ErrorCode::kIo,
-                      fmt::format("could not rename {} to {}: {}", draft, folder, reason(errno)));
+  if (!sync_directory(draft) || !sync_directory(path) ||
+      ::rename(draft.c_str(), folder.c_str()) != 0 || !sync_directory(path)) {
+    return make_error(ErrorCode::kIo, fmt::format("could not rename {} to {}: {}", draft, folder,
+                                                  errno_text(errno)));
   }
   return folder;
 }

@@ -12,6 +12,8 @@
 #include <csignal>
 #include <cstdlib>
 
+#include "storage/disk/write_all.h"
+
 namespace raftkv::client {
 namespace {
 
@@ -29,12 +31,7 @@ constexpr std::string_view kClearBelow = "\x1b[J";
 constexpr std::string_view kResetColour = "\x1b[0m";
 
 void write_out(std::string_view text) {
-  while (!text.empty()) {
-    const ssize_t written = write(STDOUT_FILENO, text.data(), text.size());
-    if (written < 0 && errno == EINTR) continue;
-    if (written <= 0) return;  // the terminal is gone
-    text.remove_prefix(static_cast<size_t>(written));
-  }
+  (void)storage::write_all(STDOUT_FILENO, text);  // fails only if the terminal is gone
 }
 
 std::string_view colour_of(std::string_view severity) {

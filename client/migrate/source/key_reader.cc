@@ -1,7 +1,6 @@
 #include "client/migrate/source/key_reader.h"
 
 #include <algorithm>
-#include <cctype>
 #include <ranges>
 
 #include "base/ascii.h"
@@ -11,11 +10,6 @@ namespace {
 
 bool has_flag(const Reply& flags, std::string_view flag) {
   return std::ranges::find(flags.elements, flag, &Reply::text) != flags.elements.end();
-}
-
-std::string lowercase(std::string text) {
-  for (char& c : text) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
-  return text;
 }
 
 // The key to which SORT or GEORADIUS stores; nothing for other commands. COMMAND GETKEYS names the
@@ -71,7 +65,7 @@ bool has_database_argument(std::string_view docs) {
 
 Result<std::vector<KeyReader::KeyArgument>> KeyReader::keys_of(
     const std::vector<std::string>& command) {
-  RAFTKV_TRY(describe(lowercase(command[0])));
+  RAFTKV_TRY(describe(lower_word(command[0])));
   if (auto destination = store_destination(usual_name(command[0]), command)) {
     return std::vector<KeyArgument>{{command[1], /*read_only=*/true}, {*std::move(destination)}};
   }
@@ -80,9 +74,9 @@ Result<std::vector<KeyReader::KeyArgument>> KeyReader::keys_of(
     add_ranges(commands);
     has_ranges_ = true;
   }
-  auto range = ranges_.find(lowercase(command[0]));
+  auto range = ranges_.find(lower_word(command[0]));
   if (range == ranges_.end() && command.size() > 1) {
-    range = ranges_.find(lowercase(command[0] + "|" + command[1]));
+    range = ranges_.find(lower_word(command[0] + "|" + command[1]));
   }
   std::vector<KeyArgument> keys;
   if (range != ranges_.end()) {
@@ -114,7 +108,7 @@ void KeyReader::load_ranges(RedisSource& server) {
 
 Result<std::optional<std::string>> KeyReader::first_key_of(
     const std::vector<std::string>& command) {
-  const auto range = ranges_.find(lowercase(command[0]));
+  const auto range = ranges_.find(lower_word(command[0]));
   if (range != ranges_.end() && range->second.first < std::ssize(command))
     return command[static_cast<size_t>(range->second.first)];
   const auto keys = RAFTKV_TRY(keys_of(command));
@@ -122,11 +116,11 @@ Result<std::optional<std::string>> KeyReader::first_key_of(
 }
 
 std::string_view KeyReader::usual_name(const std::string& name) const {
-  return commands_.at(lowercase(name)).usual_name;
+  return commands_.at(lower_word(name)).usual_name;
 }
 
 bool KeyReader::may_name_database(const std::string& name) const {
-  return commands_.at(lowercase(name)).may_name_database;
+  return commands_.at(lower_word(name)).may_name_database;
 }
 
 Result<> KeyReader::describe(const std::string& name) {
@@ -173,7 +167,7 @@ void KeyReader::add_ranges(const Reply& commands) {
     if (row.size() > kSubcommandsAt) add_ranges(row[kSubcommandsAt]);
     if (row.size() < 6 || has_flag(row[2], "movablekeys")) continue;
     const KeyRange range{row[3].integer, row[4].integer, row[5].integer};
-    if (range.first > 0 && range.step > 0) ranges_[lowercase(row[0].text)] = range;
+    if (range.first > 0 && range.step > 0) ranges_[lower_word(row[0].text)] = range;
   }
 }
 

@@ -7,6 +7,8 @@
 #include <optional>
 #include <ranges>
 
+#include "base/text/split.h"
+
 namespace raftkv::client {
 namespace {
 
@@ -22,25 +24,18 @@ struct ClusterNode {
   std::map<uint16_t, std::string> migrating;  // slot to node id; only in the node's own line
 };
 
-std::vector<std::string_view> split_at(std::string_view text, char separator) {
-  std::vector<std::string_view> parts;
-  for (const auto part : std::views::split(text, separator))
-    parts.emplace_back(part.begin(), part.end());
-  return parts;
-}
-
 // The fields are: id, ip:port@bus[,hostname], flags, primary, ping, pong, epoch, link, and slots.
 std::optional<ClusterNode> parse_cluster_node(std::string_view line) {
   constexpr size_t kFirstSlotField = 8;
-  const std::vector<std::string_view> fields = split_at(line, ' ');
+  const std::vector<std::string_view> fields = split_fields(line, " ");
   if (fields.size() < kFirstSlotField) return std::nullopt;
   ClusterNode node;
   node.id = fields[0];
   node.epoch = info_number(fields[6]).value_or(0);
   if (const auto address = parse_address(fields[1].substr(0, fields[1].find('@'))))
     node.address = *address;
-  if (const auto names = split_at(fields[1], ','); names.size() > 1) node.hostname = names[1];
-  const auto has_flag = [flags = split_at(fields[2], ',')](std::string_view flag) {
+  if (const auto names = split_fields(fields[1], ","); names.size() > 1) node.hostname = names[1];
+  const auto has_flag = [flags = split_fields(fields[2], ",")](std::string_view flag) {
     return std::ranges::count(flags, flag) != 0;
   };
   node.is_self = has_flag("myself");
@@ -64,7 +59,7 @@ std::optional<ClusterNode> parse_cluster_node(std::string_view line) {
 Result<std::vector<ClusterNode>> read_nodes(RedisSource& server) {
   const auto reply = RAFTKV_TRY(server.call({"CLUSTER", "NODES"}));
   std::vector<ClusterNode> nodes;
-  for (const std::string_view line : split_at(reply.text, '\n')) {
+  for (const std::string_view line : split_fields(reply.text, "\n")) {
     if (line.empty()) continue;
     const auto node = parse_cluster_node(line);
     if (!node) return server.error("sent an unexpected reply to CLUSTER NODES");

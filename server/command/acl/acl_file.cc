@@ -6,6 +6,8 @@
 #include <algorithm>
 #include <set>
 
+#include "base/text/split.h"
+
 namespace raftkv::server::acl {
 namespace {
 

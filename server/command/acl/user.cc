@@ -8,6 +8,7 @@
 #include <algorithm>
 
 #include "base/parse_number.h"
+#include "base/text/split.h"
 #include "server/command/core/local_text.h"
 
 namespace raftkv::server::acl {
@@ -55,16 +56,6 @@ bool is_among(std::string_view hash, std::span<const std::string> hashes) {
         each.size() == hash.size() && CRYPTO_memcmp(each.data(), hash.data(), hash.size()) == 0;
   }
   return found;
-}
-
-std::vector<std::string_view> split_words(std::string_view text, std::string_view separators) {
-  std::vector<std::string_view> words;
-  while (!text.empty()) {
-    const std::string_view word = text.substr(0, text.find_first_of(separators));
-    if (!word.empty()) words.push_back(word);
-    text.remove_prefix(std::min(word.size() + 1, text.size()));
-  }
-  return words;
 }
 
 User User::unrestricted(std::string name, uint64_t id) {

@@ -20,9 +20,6 @@ std::string hash_password(std::string_view password);
 // True if `hashes` contains `hash`. Compares in constant time.
 bool is_among(std::string_view hash, std::span<const std::string> hashes);
 
-// The parts of a text between separators, without empty ones.
-std::vector<std::string_view> split_words(std::string_view text, std::string_view separators);
-
 struct RuleError {
   std::string rule;  // may be a password. Empty: the reason is about all rules together
   std::string reason;

@@ -8,6 +8,7 @@
 
 #include "base/ascii.h"
 #include "base/parse_number.h"
+#include "server/command/args/arg_reader.h"
 #include "server/command/core/doc_args.h"
 #include "server/command/core/host.h"
 #include "server/command/core/local_text.h"
@@ -19,119 +20,108 @@ constexpr uint64_t kHandoffPauseMsMax = 5000;
 // Leaves room for the increments of all future slot moves.
 constexpr uint64_t kSlotEpochMax = uint64_t{1} << 60;
 
-// Reads the arguments after the subcommand in their order, and keeps the first error.
-class ShardArgs {
- public:
-  explicit ShardArgs(Args args) : rest_(args.subspan(2)) {}
+uint64_t read_unsigned(ArgReader& in, std::string_view name, uint64_t min, uint64_t max) {
+  uint64_t value = 0;
+  if (parse_number(in.word(), value) && value >= min && value <= max) return value;
+  in.fail(fmt::format("ERR {} must be an integer between {} and {}", name, min, max));
+  return min;
+}
 
-  std::string_view word() { return std::exchange(rest_, rest_.subspan(1)).front(); }
-  uint64_t number(std::string_view name, uint64_t min, uint64_t max) {
-    uint64_t value = 0;
-    if (parse_number(word(), value) && value >= min && value <= max) return value;
-    fail(fmt::format("{} must be an integer between {} and {}", name, min, max));
-    return min;
-  }
-  uint32_t shard() { return static_cast<uint32_t>(number("shard", 1, kShardsMax)); }
-  std::string_view token() {
-    const std::string_view text = word();
-    if (text.empty() || text.size() > 64 ||
-        !std::ranges::all_of(text, [](char c) { return c > ' ' && c <= '~'; })) {
-      fail("the token must consist of 1 to 64 printable characters, with no spaces");
-    }
-    return text;
-  }
-  SlotSet slots() {
-    const auto slots = SlotSet::parse(word());
-    if (!slots || slots->empty()) fail(slots ? "no slots specified" : slots.error().text);
-    return slots.value_or(SlotSet());
-  }
-  Topology topology() {
-    const auto topology = Topology::decode(word());
-    auto valid = topology ? topology->validate() : without_value(topology);
-    if (valid && topology->slots.newest(SlotSet::all()).epoch > kSlotEpochMax)
-      valid = std::unexpected("slot epoch out of range");
-    if (!valid) fail("invalid topology: " + valid.error().text);
-    return topology.value_or(Topology());
-  }
-  // The optional last argument. Release 1.0 does not know it, so it is omitted if there is no rule.
-  std::vector<ChangeRule> rules(const SlotSet& slots) {
-    if (rest_.empty()) return {};
-    auto rules = decode_change_rules(word()).value_or(std::vector<ChangeRule>());
-    const auto moves = [&slots](const ChangeRule& rule) { return rule.lies_within(slots); };
-    if (rules.empty() || !rest_.empty() || !std::ranges::all_of(rules, moves))
-      fail("invalid change stream rules");
-    return rules;
-  }
-  const std::string& error() const { return error_; }
+uint32_t read_shard_number(ArgReader& in) { return static_cast<uint32_t>(read_unsigned(in, "shard", 1, kShardsMax)); }
 
- private:
-  void fail(const std::string& reason) {
-    if (error_.empty()) error_ = "ERR " + reason;
+std::string_view read_import_token(ArgReader& in) {
+  const std::string_view text = in.word();
+  if (text.empty() || text.size() > 64 ||
+      !std::ranges::all_of(text, [](char c) { return c > ' ' && c <= '~'; })) {
+    in.fail("ERR the token must consist of 1 to 64 printable characters, with no spaces");
   }
+  return text;
+}
 
-  Args rest_;
-  std::string error_;
-};
+SlotSet read_slot_set(ArgReader& in) {
+  const auto slots = SlotSet::parse(in.word());
+  if (!slots || slots->empty()) in.fail(slots ? "ERR no slots specified" : "ERR " + slots.error().text);
+  return slots.value_or(SlotSet());
+}
 
-ShardCall read_shard_call(StateOperation operation, ShardArgs& in) {
-  const auto epoch = [&in] { return in.number("epoch", 1, kSlotEpochMax); };
-  const auto version = [&in] { return in.number("version", 0, INT64_MAX); };
+Topology read_topology(ArgReader& in) {
+  const auto topology = Topology::decode(in.word());
+  auto valid = topology ? topology->validate() : without_value(topology);
+  if (valid && topology->slots.newest(SlotSet::all()).epoch > kSlotEpochMax)
+    valid = std::unexpected("slot epoch out of range");
+  if (!valid) in.fail("ERR invalid topology: " + valid.error().text);
+  return topology.value_or(Topology());
+}
+
+// The optional last argument. Release 1.0 does not know it, so it is omitted if there is no rule.
+std::vector<ChangeRule> read_moving_rules(ArgReader& in, const SlotSet& slots) {
+  if (!in.more()) return {};
+  auto rules = decode_change_rules(in.word()).value_or(std::vector<ChangeRule>());
+  const auto moves = [&slots](const ChangeRule& rule) { return rule.lies_within(slots); };
+  if (rules.empty() || in.more() || !std::ranges::all_of(rules, moves))
+    in.fail("ERR invalid change stream rules");
+  return rules;
+}
+
+ShardCall read_shard_call(StateOperation operation, ArgReader& in) {
+  const auto epoch = [&in] { return read_unsigned(in, "epoch", 1, kSlotEpochMax); };
+  const auto version = [&in] { return read_unsigned(in, "version", 0, INT64_MAX); };
   ShardCall call;
   if (operation == StateOperation::kJoinShard) {
-    call.shard = in.shard();
-    call.topology = in.topology();
+    call.shard = read_shard_number(in);
+    call.topology = read_topology(in);
     call.shared_version = version();
   } else if (operation == StateOperation::kLearnTopology ||
              operation == StateOperation::kGrantShards) {
-    call.topology = in.topology();
+    call.topology = read_topology(in);
   } else if (operation == StateOperation::kFenceSlots) {
-    call.slots = in.slots();
+    call.slots = read_slot_set(in);
   } else if (operation == StateOperation::kImportSlots) {
-    call.token = in.token();
-    call.slots = in.slots();
+    call.token = read_import_token(in);
+    call.slots = read_slot_set(in);
     call.epoch = epoch();
-    call.rules = in.rules(call.slots);
+    call.rules = read_moving_rules(in, call.slots);
   } else if (operation == StateOperation::kHandOffSlots) {
-    call.slots = in.slots();
+    call.slots = read_slot_set(in);
     call.epoch = epoch();
-    call.shard = in.shard();
-    call.grant_token = in.number("grant token", 0, UINT64_MAX);
+    call.shard = read_shard_number(in);
+    call.grant_token = read_unsigned(in, "grant token", 0, UINT64_MAX);
     call.replication_id = in.word();
-    call.offset = in.number("offset", 0, INT64_MAX);
-    call.rules = in.rules(call.slots);
+    call.offset = read_unsigned(in, "offset", 0, INT64_MAX);
+    call.rules = read_moving_rules(in, call.slots);
   } else if (operation == StateOperation::kSetSharedVersion) {
     call.shared_version = version();
     call.definitions_version = version();
-    call.definitions_settled = in.number("flag", 0, 1) == 1;
+    call.definitions_settled = read_unsigned(in, "flag", 0, 1) == 1;
   }
   return call;
 }
 
-ShardCall read_offer(Args args, ShardArgs& in) {
+ShardCall read_offer(Args args, ArgReader& in) {
   ShardCall call;
   call.is_probe = args.size() > 4;
-  if (args.size() >= 4) call.shard = in.shard();
-  call.topology = in.topology();
+  if (args.size() >= 4) call.shard = read_shard_number(in);
+  call.topology = read_topology(in);
   return call;
 }
 
 std::string validate_offer(Args args) {
   if (args.size() > 5 || (args.size() == 5 && !same_word(args[4], "probe"))) return kSyntaxError;
-  ShardArgs in(args);
+  ArgReader in(args, 2);
   read_offer(args, in);
   return in.error();
 }
 
 template <StateOperation kOperation>
 std::string validate_shard_call(Args args) {
-  ShardArgs in(args);
+  ArgReader in(args, 2);
   read_shard_call(kOperation, in);
   return in.error();
 }
 
 std::string validate_handoff_pause(Args args) {
-  ShardArgs in(args);
-  in.number("the pause duration in milliseconds", 1, kHandoffPauseMsMax);
+  ArgReader in(args, 2);
+  read_unsigned(in, "the pause duration in milliseconds", 1, kHandoffPauseMsMax);
   return in.error();
 }
 
@@ -291,17 +281,18 @@ std::span<const CommandSpec> shard_subcommands() {
 }  // namespace
 
 ShardCall parse_shard_call(StateOperation operation, Args args) {
-  ShardArgs in(args);
+  ArgReader in(args, 2);
   return read_shard_call(operation, in);
 }
 
 ShardCall parse_offer(Args args) {
-  ShardArgs in(args);
+  ArgReader in(args, 2);
   return read_offer(args, in);
 }
 
 uint64_t handoff_pause_us(Args args) {
-  return ShardArgs(args).number("", 1, kHandoffPauseMsMax) * 1000;
+  ArgReader in(args, 2);
+  return read_unsigned(in, "", 1, kHandoffPauseMsMax) * 1000;
 }
 
 std::span<const CommandSpec> shard_commands() {

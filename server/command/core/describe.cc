@@ -4,6 +4,7 @@
 #include <initializer_list>
 #include <utility>
 
+#include "base/text/split.h"
 #include "server/command/core/local_text.h"
 #include "server/command/core/modules.h"
 
@@ -53,16 +54,6 @@ std::vector<std::string_view> set_bit_names(uint64_t bits, std::span<const Named
     if (bits & named.bit) result.push_back(named.name);
   }
   return result;
-}
-
-std::vector<std::string_view> split_at_spaces(std::string_view text) {
-  std::vector<std::string_view> words;
-  while (!text.empty()) {
-    const size_t end = std::min(text.find(' '), text.size());
-    words.push_back(text.substr(0, end));
-    text.remove_prefix(std::min(end + 1, text.size()));
-  }
-  return words;
 }
 
 void reply_statuses(resp::ReplyWriter& reply, const std::vector<std::string_view>& names) {
@@ -278,7 +269,7 @@ void reply_info(resp::ReplyWriter& reply, const NamedCommand& command) {
   const KeyTriple triple = key_triple(spec.keys);
   for (const int number : {triple.first, triple.last, triple.step}) reply.integer(number);
   reply_statuses(reply, category_names(spec));
-  const std::vector<std::string_view> tips = split_at_spaces(spec.tips);
+  const std::vector<std::string_view> tips = split_words(spec.tips, " ");
   reply.set(tips.size());
   for (const std::string_view tip : tips) reply.bulk(tip);
   reply.set(spec.keys.specs().size());

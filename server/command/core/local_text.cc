@@ -37,18 +37,6 @@ bool has_any_word(std::span<const std::string_view> args,
   return std::ranges::find_first_of(args, words, same_word) != args.end();
 }
 
-std::string lower_word(std::string_view word) {
-  std::string result(word);
-  std::ranges::transform(result, result.begin(), ascii_lower);
-  return result;
-}
-
-std::string upper_word(std::string_view word) {
-  std::string result(word);
-  std::ranges::transform(result, result.begin(), ascii_upper);
-  return result;
-}
-
 std::optional<int64_t> parse_integer(std::string_view text) {
   if (text.size() == 1 && text[0] >= '0' && text[0] <= '9') return text[0] - '0';
   const std::string_view digits = text.starts_with('-') ? text.substr(1) : text;

@@ -27,8 +27,6 @@ inline constexpr char kNotAnInteger[] = "ERR value is not an integer or out of r
 // True if one of `args` is one of `words`, in any case.
 bool has_any_word(std::span<const std::string_view> args,
                   std::initializer_list<std::string_view> words);
-std::string lower_word(std::string_view word);
-std::string upper_word(std::string_view word);
 
 // The whole text as a decimal number in canonical form ("-1", "0", "17"; not "+1", "01", " 1").
 std::optional<int64_t> parse_integer(std::string_view text);

@@ -16,7 +16,9 @@
 #include "base/check.h"
 #include "base/descriptor.h"
 #include "server/net/on_pool.h"
-#include "server/peer/fault.h"
+#include "storage/disk/file_error.h"
+#include "storage/disk/sync_directory.h"
+#include "storage/disk/write_all.h"
 
 namespace raftkv::server {
 namespace {
@@ -39,19 +41,9 @@ std::expected<void, int> read_at(int fd, char* out, size_t bytes, uint64_t offse
   return {};
 }
 
-std::expected<void, int> write_at(int fd, std::string_view bytes, uint64_t offset) {
-  while (!bytes.empty()) {
-    const ssize_t put = ::pwrite(fd, bytes.data(), bytes.size(), static_cast<off_t>(offset));
-    if (put < 0 && errno == EINTR) continue;
-    if (put <= 0) return std::unexpected(put == 0 ? ENOSPC : errno);
-    bytes.remove_prefix(static_cast<size_t>(put));
-    offset += static_cast<uint64_t>(put);
-  }
-  return {};
-}
-
 std::string read_error(const std::string& path, int error) {
-  return fmt::format("{}: {}", path, error == 0 ? "unexpected end of file" : reason(error));
+  return fmt::format("{}: {}", path,
+                     error == 0 ? "unexpected end of file" : storage::errno_text(error));
 }
 
 // A running XXH3-64.
@@ -92,7 +84,8 @@ void remove_other_partials(const std::string& path) {
 
 Result<uint64_t> size_of(int fd, const std::string& path) {
   struct stat info = {};
-  if (::fstat(fd, &info) != 0) return fault(fmt::format("{}: {}", path, reason(errno)));
+  if (::fstat(fd, &info) != 0)
+    return std::unexpected(fmt::format("{}: {}", path, storage::errno_text(errno)));
   return static_cast<uint64_t>(info.st_size);
 }
 
@@ -120,13 +113,14 @@ void FileSnapshotSource::open(uv_loop_t* loop, const std::string& path, std::str
   opening->offer->meta = std::move(meta);
   const auto look = [](File& file, SnapshotOffer& offer) -> Result<> {
     file.fd = Descriptor(::open(file.path.c_str(), O_RDONLY | O_CLOEXEC));
-    if (!file.fd.valid()) return fault(fmt::format("{}: {}", file.path, reason(errno)));
+    if (!file.fd.valid())
+      return std::unexpected(fmt::format("{}: {}", file.path, storage::errno_text(errno)));
     const auto size = size_of(file.fd.get(), file.path);
-    if (!size) return fault(size.error().text);
-    if (*size == 0) return fault(file.path + ": the file is empty");
+    if (!size) return std::unexpected(size.error().text);
+    if (*size == 0) return std::unexpected(file.path + ": the file is empty");
     FileDigest digest;
     const auto read = digest_file(file.fd.get(), *size, digest);
-    if (!read) return fault(read_error(file.path, read.error()));
+    if (!read) return std::unexpected(read_error(file.path, read.error()));
     offer.size = *size;
     offer.checksum = digest.value();
     return {};
@@ -135,11 +129,11 @@ void FileSnapshotSource::open(uv_loop_t* loop, const std::string& path, std::str
       loop,
       [opening, look] {
         if (auto looked = look(*opening->file, *opening->offer); !looked) {
-          opening->offer = fault(looked.error().text);
+          opening->offer = std::unexpected(looked.error().text);
         }
       },
       [loop, opening, done = std::move(done)] {
-        if (!opening->offer) return done(fault(opening->offer.error().text));
+        if (!opening->offer) return done(std::unexpected(opening->offer.error().text));
         done(std::make_shared<FileSnapshotSource>(loop, opening->file, *opening->offer));
       });
 }
@@ -151,7 +145,7 @@ void FileSnapshotSource::read(uint64_t offset, size_t bytes, Read done) {
       [file = file_, chunk, offset, bytes] {
         (*chunk)->resize(bytes);
         const auto read = read_at(file->fd.get(), (*chunk)->data(), bytes, offset);
-        if (!read) *chunk = fault(read_error(file->path, read.error()));
+        if (!read) *chunk = std::unexpected(read_error(file->path, read.error()));
       },
       [chunk, done = std::move(done)] { done(std::move(*chunk)); });
 }
@@ -180,7 +174,7 @@ struct FileSnapshotSink::State {
   bool ended = false;           // aborted or destroyed: only abort()'s callback may still run
   std::function<void()> abort;  // begins when the operation in flight is over
 
-  void fail(int number) { error = fmt::format("{}: {}", path, reason(number)); }
+  void fail(int number) { error = fmt::format("{}: {}", path, storage::errno_text(number)); }
   void open();
   void append(std::string_view bytes);
   void finish();
@@ -211,7 +205,7 @@ void FileSnapshotSink::State::open() {
 }
 
 void FileSnapshotSink::State::append(std::string_view bytes) {
-  if (const auto put = write_at(fd.get(), bytes, length); !put) return fail(put.error());
+  if (!storage::write_all(fd.get(), bytes, length)) return fail(errno);
   digest.add(bytes);
   length += bytes.size();
   if (length - synced < kSyncBytes) return;
@@ -232,8 +226,7 @@ void FileSnapshotSink::State::finish() {
   if (::fsync(fd.get()) != 0) return fail(errno);
   fd.close();
   const std::string directory = std::filesystem::absolute(path).parent_path();
-  const Descriptor parent(::open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  if (!parent.valid() || ::fsync(parent.get()) != 0) fail(errno);
+  if (!storage::sync_directory(directory)) fail(errno);
 }
 
 FileSnapshotSink::FileSnapshotSink(uv_loop_t* loop, std::string path, const SnapshotOffer& offer)
@@ -267,7 +260,7 @@ void FileSnapshotSink::run(std::function<void(State&)> work, std::function<void(
 void FileSnapshotSink::open(Opened done) {
   run([](State& state) { state.open(); },
       [state = state_, done = std::move(done)] {
-        if (!state->error.empty()) return done(fault(state->error));
+        if (!state->error.empty()) return done(std::unexpected(state->error));
         done(state->length);
       });
 }
@@ -276,7 +269,7 @@ void FileSnapshotSink::append(std::string_view bytes, Done done) {
   // Copies the bytes, so that the write may outlive its caller.
   run([bytes = std::string(bytes)](State& state) { state.append(bytes); },
       [state = state_, done = std::move(done)] {
-        if (!state->error.empty()) return done(fault(state->error));
+        if (!state->error.empty()) return done(std::unexpected(state->error));
         done({});
       });
 }
@@ -284,7 +277,7 @@ void FileSnapshotSink::append(std::string_view bytes, Done done) {
 void FileSnapshotSink::finish(Done done) {
   run([](State& state) { state.finish(); },
       [state = state_, done = std::move(done)] {
-        if (!state->error.empty()) return done(fault(state->error));
+        if (!state->error.empty()) return done(std::unexpected(state->error));
         done({});
       });
 }

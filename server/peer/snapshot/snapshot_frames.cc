@@ -2,7 +2,6 @@
 
 #include "base/check.h"
 #include "base/wire.h"
-#include "server/peer/fault.h"
 #include "server/peer/hello.h"
 
 namespace raftkv::server {
@@ -19,9 +18,10 @@ Result<SnapshotOffer> decode_offer(std::string_view payload) {
   WireReader in(payload);
   const uint64_t checksum = in.fixed64("the checksum");
   const uint64_t size = in.fixed64("the size");
-  if (in.failed()) return fault("the snapshot offer is truncated");
-  if (size == 0) return fault("the offered snapshot is empty");
-  if (in.rest().size() > kSnapshotMetaBytesMax) return fault("the snapshot metadata is too long");
+  if (in.failed()) return std::unexpected("the snapshot offer is truncated");
+  if (size == 0) return std::unexpected("the offered snapshot is empty");
+  if (in.rest().size() > kSnapshotMetaBytesMax)
+    return std::unexpected("the snapshot metadata is too long");
   return SnapshotOffer{.checksum = checksum, .size = size, .meta = std::string(in.rest())};
 }
 
@@ -37,10 +37,11 @@ Result<SnapshotAccept> decode_accept(std::string_view payload) {
   const uint64_t window = in.fixed64("the window");
   const uint64_t chunk = in.fixed64("the size of a chunk");
   if (in.failed() || !in.rest().empty()) {
-    return fault("the response to the snapshot offer has an invalid length");
+    return std::unexpected("the response to the snapshot offer has an invalid length");
   }
   if (window == 0 || chunk == 0)
-    return fault("the response to the snapshot offer specifies a window size or chunk size of 0");
+    return std::unexpected(
+        "the response to the snapshot offer specifies a window size or chunk size of 0");
   return SnapshotAccept{.offset = offset, .window = window, .chunk_bytes_max = chunk};
 }
 
@@ -52,7 +53,7 @@ void encode_chunk(uint64_t offset, std::string_view bytes, std::string& out) {
 Result<SnapshotChunk> decode_chunk(std::string_view payload) {
   WireReader in(payload);
   const uint64_t offset = in.fixed64("the offset");
-  if (in.failed() || in.rest().empty()) return fault("received an empty snapshot chunk");
+  if (in.failed() || in.rest().empty()) return std::unexpected("received an empty snapshot chunk");
   return SnapshotChunk{.offset = offset, .bytes = in.rest()};
 }
 
@@ -64,7 +65,7 @@ Result<uint64_t> decode_ack(std::string_view payload) {
   WireReader in(payload);
   const uint64_t offset = in.fixed64("the offset");
   if (in.failed() || !in.rest().empty())
-    return fault("the snapshot acknowledgement has an invalid length");
+    return std::unexpected("the snapshot acknowledgement has an invalid length");
   return offset;
 }
 
@@ -77,7 +78,7 @@ void encode_result(const SnapshotResult& result, std::string& out) {
 Result<SnapshotResult> decode_result(std::string_view payload) {
   WireReader in(payload);
   const uint64_t index = in.fixed64("the index");
-  if (in.failed()) return fault("the snapshot result message is truncated");
+  if (in.failed()) return std::unexpected("the snapshot result message is truncated");
   if (index != 0) return SnapshotResult(index);
   return SnapshotResult(std::unexpected("the receiver reported: " + printable(in.rest())));
 }

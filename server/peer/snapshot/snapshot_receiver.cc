@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "base/check.h"
-#include "server/peer/fault.h"
 #include "server/peer/hello.h"
 #include "server/peer/snapshot/snapshot_frames.h"
 
@@ -36,13 +35,13 @@ Result<> SnapshotReceiver::on_frame(const Frame& frame) {
   if (frame.type == FrameType::kChunk && state_ == State::kReceiving) {
     return on_chunk(frame.payload);
   }
-  return fault(fmt::format("unexpected frame of type {} (length {})",
-                           static_cast<unsigned>(frame.type), frame.payload.size()));
+  return std::unexpected(fmt::format("unexpected frame of type {} (length {})",
+                                     static_cast<unsigned>(frame.type), frame.payload.size()));
 }
 
 Result<> SnapshotReceiver::on_offer(std::string_view payload) {
   auto offer = decode_offer(payload);
-  if (!offer) return fault(offer.error().text);
+  if (!offer) return std::unexpected(offer.error().text);
   offer_ = std::move(*offer);
   state_ = State::kOffered;
   if (offer_.size > options_.snapshots.size_max) {
@@ -90,14 +89,14 @@ void SnapshotReceiver::accept(uint64_t offset) {
 
 Result<> SnapshotReceiver::on_chunk(std::string_view payload) {
   const auto chunk = decode_chunk(payload);
-  if (!chunk) return fault(chunk.error().text);
+  if (!chunk) return std::unexpected(chunk.error().text);
   if (chunk->offset != received_ || chunk->bytes.size() > offer_.size - received_) {
-    return fault(
+    return std::unexpected(
         fmt::format("unexpected snapshot chunk (length {}, offset {}); expected offset {} of {}",
                     chunk->bytes.size(), chunk->offset, received_, offer_.size));
   }
   if (received_ - written_ + chunk->bytes.size() > options_.snapshots.window_bytes) {
-    return fault("the sender exceeded the flow control window");
+    return std::unexpected("the sender exceeded the flow control window");
   }
   received_ += chunk->bytes.size();
   since_ms_ = uv_now(loop_);
@@ -151,7 +150,7 @@ void SnapshotReceiver::conclude(const SnapshotResult& result) {
 // Reports the failure to the sender and discards the partial snapshot: it is corrupt or could not
 // be written, and a full disk needs the space back.
 void SnapshotReceiver::fail(const std::string& reason) {
-  conclude(fault(reason));
+  conclude(std::unexpected(reason));
 }
 
 void SnapshotReceiver::replace() {

@@ -9,7 +9,6 @@
 #include "base/check.h"
 #include "base/wire.h"
 #include "server/net/sockets.h"
-#include "server/peer/fault.h"
 #include "server/peer/snapshot/snapshot_frames.h"
 
 namespace raftkv::server {
@@ -82,7 +81,7 @@ void SnapshotSender::dial() {
 void SnapshotSender::dialled(const Dialer::Outcome& result) {
   if (!result) {
     const std::string why = result.error().message();
-    return result.error().is_refusal() ? conclude(fault(why)) : on_connection_lost(why);
+    return result.error().is_refusal() ? conclude(std::unexpected(why)) : on_connection_lost(why);
   }
   state_ = State::kOffering;
   ++connection_number_;
@@ -102,7 +101,7 @@ Result<> SnapshotSender::on_frame(const Frame& frame) {
   last_activity_ms_ = uv_now(shared_.loop);
   if (frame.type == FrameType::kRefusal && state_ == State::kOffering) {
     // Does not retry, because the same offer would be refused again.
-    conclude(fault("rejected by the peer: " + printable(frame.payload)));
+    conclude(std::unexpected("rejected by the peer: " + printable(frame.payload)));
     return {};
   }
   const bool talking = state_ == State::kOffering || state_ == State::kSending;
@@ -115,19 +114,20 @@ Result<> SnapshotSender::on_frame(const Frame& frame) {
   }
   if (talking && frame.type == FrameType::kResult) {
     auto result = decode_result(frame.payload);
-    if (!result) return fault(result.error().text);
+    if (!result) return std::unexpected(result.error().text);
     conclude(std::move(*result));
     return {};
   }
-  return fault(fmt::format("unexpected frame of type {}", static_cast<unsigned>(frame.type)));
+  return std::unexpected(
+      fmt::format("unexpected frame of type {}", static_cast<unsigned>(frame.type)));
 }
 
 Result<> SnapshotSender::on_accept_frame(std::string_view payload) {
   const auto accept = decode_accept(payload);
-  if (!accept) return fault(accept.error().text);
+  if (!accept) return std::unexpected(accept.error().text);
   if (accept->offset > size()) {
-    return fault(fmt::format("the peer requested offset {}, but the snapshot size is {}",
-                             accept->offset, size()));
+    return std::unexpected(fmt::format("the peer requested offset {}, but the snapshot size is {}",
+                                       accept->offset, size()));
   }
   const SnapshotOptions& limits = shared_.options.snapshots;
   window_ = std::min<uint64_t>(accept->window, limits.window_bytes);
@@ -149,9 +149,9 @@ Result<> SnapshotSender::on_accept_frame(std::string_view payload) {
 
 Result<> SnapshotSender::acknowledged(std::string_view payload) {
   const auto offset = decode_ack(payload);
-  if (!offset) return fault(offset.error().text);
+  if (!offset) return std::unexpected(offset.error().text);
   if (*offset < acknowledged_ || *offset > next_offset_) {
-    return fault(fmt::format("the peer acknowledged unexpected offset {}", *offset));
+    return std::unexpected(fmt::format("the peer acknowledged unexpected offset {}", *offset));
   }
   if (*offset > acknowledged_) progress_ms_ = uv_now(shared_.loop);
   acknowledged_ = *offset;
@@ -177,7 +177,7 @@ void SnapshotSender::pump() {
   source_->read(next_offset_, bytes, [self = self_, bytes](Result<std::string> chunk) {
     if (*self == nullptr) return;
     if (chunk && chunk->size() != bytes) {
-      chunk = fault(fmt::format("read {} of {} bytes", chunk->size(), bytes));
+      chunk = std::unexpected(fmt::format("read {} of {} bytes", chunk->size(), bytes));
     }
     (*self)->send_chunk(std::move(chunk));
   });
@@ -186,7 +186,8 @@ void SnapshotSender::pump() {
 void SnapshotSender::send_chunk(Result<std::string> bytes) {
   reading_ = false;
   if (state_ == State::kEnding) return;
-  if (!bytes) return conclude(fault("could not read the snapshot: " + bytes.error().text));
+  if (!bytes)
+    return conclude(std::unexpected("could not read the snapshot: " + bytes.error().text));
   if (state_ == State::kSending && connection_number_of_read_ == connection_number_) {
     stream_->send_encoded(FrameType::kChunk, kChunkHeadBytes + bytes->size(),
                           [&](std::string& out) { encode_chunk(next_offset_, *bytes, out); });
@@ -204,7 +205,7 @@ void SnapshotSender::tick() {
   const bool theirs = state_ == State::kOffering || all_acknowledged();
   const uint64_t timeout_ms = theirs ? limits.install_timeout_ms : limits.give_up_ms;
   if (now_ms - progress_ms_ >= timeout_ms) {
-    return conclude(fault(fmt::format("no progress for {} ms", now_ms - progress_ms_)));
+    return conclude(std::unexpected(fmt::format("no progress for {} ms", now_ms - progress_ms_)));
   }
   // A connection that still takes bytes is alive, even if the ping is queued after those bytes.
   if (stream_->sent_total() != sent_at_last_tick_) {
@@ -248,7 +249,7 @@ void SnapshotSender::on_connection_lost(const std::string& reason) {
   uv_timer_stop(&pace_timer_);
   const uint64_t silent_ms = uv_now(shared_.loop) - progress_ms_;
   if (silent_ms >= shared_.options.snapshots.give_up_ms) {
-    return conclude(fault(fmt::format("no progress for {} ms: {}", silent_ms, reason)));
+    return conclude(std::unexpected(fmt::format("no progress for {} ms: {}", silent_ms, reason)));
   }
   LOG(WARNING) << name() << ": snapshot connection lost at byte " << acknowledged_ << " of "
                << size() << ": " << reason << "; reconnecting";

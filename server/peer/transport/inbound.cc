@@ -4,7 +4,6 @@
 
 #include <utility>
 
-#include "server/peer/fault.h"
 #include "server/peer/founding.h"
 
 namespace raftkv::server {
@@ -35,14 +34,14 @@ Result<> Inbound::on_frame(const Frame& frame) {
     stream_.flush();
     return {};
   }
-  return fault(fmt::format("unexpected frame of type {} (length {})",
-                           static_cast<unsigned>(frame.type), frame.payload.size()));
+  return std::unexpected(fmt::format("unexpected frame of type {} (length {})",
+                                     static_cast<unsigned>(frame.type), frame.payload.size()));
 }
 
 Result<> Inbound::on_handshake_frame(const Frame& frame) {
   if (frame.type == FrameType::kHello && !handshake_) return challenge(frame.payload);
   if (frame.type != FrameType::kProof || !handshake_)
-    return fault("protocol error: expected a hello message followed by authentication");
+    return std::unexpected("protocol error: expected a hello message followed by authentication");
   const auto hello = handshake_->check(frame.payload);
   if (hello) return admit(*hello);
   refuse_without_reason(hello.error().text);
@@ -110,7 +109,7 @@ Result<> Inbound::hand_over(const Hello& hello) {
   }
   welcome(hello);
   if (stream_.is_closing()) return {};
-  if (stream_.unsent_bytes() != 0) return fault("could not send the handshake response");
+  if (stream_.unsent_bytes() != 0) return std::unexpected("could not send the handshake response");
   served_ = true;
   owner_.proxy(stream_.hand_over("switched to proxying clients"), {hello.node_id, hello.run});
   return {};
@@ -120,7 +119,7 @@ Result<> Inbound::hand_over_to_shard() {
   stream_.send(FrameType::kWelcome, handshake_->welcome({.purpose = Purpose::kShard}));
   stream_.flush();
   if (stream_.is_closing()) return {};
-  if (stream_.unsent_bytes() != 0) return fault("could not send the handshake response");
+  if (stream_.unsent_bytes() != 0) return std::unexpected("could not send the handshake response");
   served_ = true;
   options_.on_shard_link(stream_.hand_over("switched to cross-shard messages"));
   return {};

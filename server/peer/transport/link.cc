@@ -10,7 +10,6 @@
 #include "base/wire.h"
 #include "raft/codec.h"
 #include "server/net/sockets.h"
-#include "server/peer/fault.h"
 
 namespace raftkv::server {
 Link::Link(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& registry, Dialer& dialer,
@@ -125,7 +124,8 @@ void Link::dialled(const Dialer::Outcome& result) {
 Result<> Link::on_frame(const Frame& frame) {
   if (frame.type == FrameType::kRaft) return callbacks_.on_message(welcome_, frame.payload);
   if (frame.type == FrameType::kPong) return pong(frame.payload);
-  return fault(fmt::format("unexpected frame of type {}", static_cast<unsigned>(frame.type)));
+  return std::unexpected(
+      fmt::format("unexpected frame of type {}", static_cast<unsigned>(frame.type)));
 }
 
 // Sends a ping once per interval. The reply proves that the other process is alive. A missing reply
@@ -156,9 +156,10 @@ void Link::ping() {
 }
 
 Result<> Link::pong(std::string_view payload) {
-  if (payload.size() != kPingBytes) return fault("received a pong with an invalid length");
+  if (payload.size() != kPingBytes)
+    return std::unexpected("received a pong with an invalid length");
   const auto number = load_fixed<uint64_t>(payload.data());
-  if (number != ping_number_ || number == 0) return fault("received an unsolicited pong");
+  if (number != ping_number_ || number == 0) return std::unexpected("received an unsolicited pong");
   ping_number_ = 0;
   registry_.on_pong(welcome_);
   const uint64_t sample_us = std::max<uint64_t>(1, (uv_hrtime() - ping_sent_ns_) / 1000);

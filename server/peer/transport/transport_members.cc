@@ -9,7 +9,6 @@
 #include "base/check.h"
 #include "raft/codec.h"
 #include "server/net/sockets.h"
-#include "server/peer/fault.h"
 #include "server/peer/transport/transport_impl.h"
 
 namespace raftkv::server {
@@ -219,9 +218,9 @@ void PeerTransport::Impl::established(Inbound& connection, const Hello& hello) {
 
 Result<> PeerTransport::Impl::message(uint64_t peer_id, std::string_view encoded) {
   auto message = raft::decode_message(encoded);
-  if (!message) return fault("could not decode a Raft message: " + message.error().text);
+  if (!message) return std::unexpected("could not decode a Raft message: " + message.error().text);
   if (message->from != peer_id || message->to != registry_.self_id()) {
-    return fault(
+    return std::unexpected(
         fmt::format("received a misrouted message (from node {} to node {}) on the connection from "
                     "node {} to node {}",
                     message->from, message->to, peer_id, registry_.self_id()));

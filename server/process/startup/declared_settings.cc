@@ -7,6 +7,7 @@
 #include <fstream>
 #include <utility>
 
+#include "base/text/split.h"
 #include "server/auth/user_files.h"
 #include "server/command/acl/acl_file.h"
 #include "server/process/startup/redis_data.h"
@@ -62,8 +63,8 @@ Result<> DeclaredSettings::read_users() {
   const auto users = acl::parse_acl_file(acl_text_, [](std::string_view) { return 0; });
   if (!users) return wrong(fmt::format("--aclfile={}, {}", config_.acl_file, users.error().text));
   // The parser adds `default` if there is no line for it, so the names are taken from the text.
-  for (const std::string_view line : acl::split_words(acl_text_, "\n")) {
-    const auto words = acl::split_words(line, " \t\r");
+  for (const std::string_view line : split_words(acl_text_, "\n")) {
+    const auto words = split_words(line, " \t\r");
     if (words.size() > 1 && words[0] == "user") declared_.insert(fmt::format("user {}", words[1]));
   }
   return {};

@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <utility>
 
+#include "base/ascii.h"
 #include "base/wire.h"
 
 namespace raftkv::server {
@@ -17,25 +18,6 @@ using Number = uint32_t;
 void append(std::string& out, size_t value) {
   put_fixed(out, static_cast<Number>(value));
 }
-
-class Reader {
- public:
-  explicit Reader(std::string_view& bytes) : bytes_(bytes) {}
-
-  Number number() { return static_cast<Number>(load_little_endian(text(sizeof(Number)))); }
-  std::string_view text(size_t size) {
-    failed_ = failed_ || size > bytes_.size();
-    if (failed_) return {};
-    const std::string_view taken = bytes_.substr(0, size);
-    bytes_.remove_prefix(size);
-    return taken;
-  }
-  bool failed() const { return failed_; }
-
- private:
-  std::string_view& bytes_;
-  bool failed_ = false;
-};
 
 }  // namespace
 
@@ -53,19 +35,20 @@ std::string encode_functions(const lua::Functions& functions) {
 }
 
 std::optional<lua::Functions> decode_functions(std::string_view& bytes) {
-  Reader reader(bytes);
+  WireReader reader(bytes);
   lua::Functions functions;
-  for (Number left = reader.number(); left > 0 && !reader.failed(); --left) {
+  for (Number left = reader.fixed32("function count"); left > 0 && !reader.failed(); --left) {
     lua::Function function;
-    function.flags = reader.number();
-    function.name = reader.text(reader.number());
-    if (const Number size = reader.number(); size != 0) {
-      function.description = reader.text(size - 1);
+    function.flags = reader.fixed32("flags");
+    function.name = reader.take(reader.fixed32("name length"), "name");
+    if (const Number size = reader.fixed32("description length"); size != 0) {
+      function.description = reader.take(size - 1, "description");
     }
-    std::string key = lua::lower_name(function.name);
+    std::string key = lower_word(function.name);
     functions.emplace(std::move(key), std::move(function));
   }
   if (reader.failed()) return std::nullopt;
+  bytes = reader.rest();
   return functions;
 }
 

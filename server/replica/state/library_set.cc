@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "base/ascii.h"
 #include "server/lua/interpreter.h"
 
 namespace raftkv::server {
@@ -30,7 +31,7 @@ LibraryRef LibrarySet::find(std::string_view name) const {
 }
 
 LibrarySet::Callee LibrarySet::find_function(std::string_view name) const {
-  const auto at = functions_.find(lua::lower_name(name));
+  const auto at = functions_.find(lower_word(name));
   if (at == functions_.end()) return {};
   return {.library = at->second, .function = &at->second->functions.find(at->first)->second};
 }

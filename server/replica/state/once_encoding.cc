@@ -30,46 +30,6 @@ std::unexpected<Error> damaged_sessions_error(std::string_view what) {
 
 }  // namespace
 
-// Reads numbers. After an error it returns only zeros.
-class OnceTable::Reader {
- public:
-  explicit Reader(std::string_view bytes) : rest_(bytes) {}
-
-  uint64_t number() {
-    uint64_t value = 0;
-    for (unsigned shift = 0; shift < 64 && !rest_.empty(); shift += 7) {
-      const auto byte = static_cast<unsigned char>(rest_.front());
-      rest_.remove_prefix(1);
-      value |= uint64_t{byte & 0x7fu} << shift;
-      if (byte < 0x80) return value;
-    }
-    fail();
-    return 0;
-  }
-
-  std::string_view bytes(uint64_t size) {
-    if (size > rest_.size()) {
-      fail();
-      return {};
-    }
-    const std::string_view bytes = rest_.substr(0, size);
-    rest_.remove_prefix(size);
-    return bytes;
-  }
-
-  bool failed() const { return failed_; }
-  bool done() const { return rest_.empty(); }
-
- private:
-  void fail() {
-    failed_ = true;
-    rest_ = {};
-  }
-
-  std::string_view rest_;
-  bool failed_ = false;
-};
-
 std::string OnceTable::encode_head() const {
   std::string out(1, kVersion);
   put_varint(out, last_id_);
@@ -142,17 +102,17 @@ bool OnceTable::advance_scan(size_t steps) {
 
 // --- reading --------------------------------------------------------------------------------
 
-Result<OnceTable::OnceSession> OnceTable::OnceSession::decode(Reader& reader) {
+Result<OnceTable::OnceSession> OnceTable::OnceSession::decode(WireReader& reader) {
   OnceSession session;
-  session.ttl_us = reader.number();
-  session.used_us = reader.number();
-  session.protocol = static_cast<resp::Protocol>(reader.number());
-  session.replies_max = reader.number();
-  session.reply_bytes_max = reader.number();
-  session.executed = reader.number();
-  session.acked = reader.number();
-  session.next = reader.number();
-  session.owner = reader.number();
+  session.ttl_us = reader.varint("ttl_us");
+  session.used_us = reader.varint("used_us");
+  session.protocol = static_cast<resp::Protocol>(reader.varint("protocol"));
+  session.replies_max = reader.varint("replies_max");
+  session.reply_bytes_max = reader.varint("reply_bytes_max");
+  session.executed = reader.varint("executed");
+  session.acked = reader.varint("acked");
+  session.next = reader.varint("next");
+  session.owner = reader.varint("owner");
   if (session.protocol != resp::Protocol::kResp2 && session.protocol != resp::Protocol::kResp3) {
     return damaged_sessions_error("unknown protocol version");
   }
@@ -161,18 +121,18 @@ Result<OnceTable::OnceSession> OnceTable::OnceSession::decode(Reader& reader) {
   }
   for (Ranges* ranges : {&session.gaps, &session.refused}) {
     uint64_t free_from = session.acked;
-    for (uint64_t count = reader.number(); count > 0 && !reader.failed(); --count) {
-      const uint64_t first = reader.number();
-      const uint64_t last = reader.number();
+    for (uint64_t count = reader.varint("count"); count > 0 && !reader.failed(); --count) {
+      const uint64_t first = reader.varint("first");
+      const uint64_t last = reader.varint("last");
       if (first < free_from || last < first || last >= session.next)
         return damaged_sessions_error("invalid sequence number gap");
       ranges->emplace_hint(ranges->end(), first, last);
       free_from = last + (ranges == &session.gaps ? 2 : 1);
     }
   }
-  for (uint64_t replies = reader.number(); replies > 0 && !reader.failed(); --replies) {
-    const uint64_t sequence = reader.number();
-    const std::string_view reply = reader.bytes(reader.number());
+  for (uint64_t replies = reader.varint("replies"); replies > 0 && !reader.failed(); --replies) {
+    const uint64_t sequence = reader.varint("sequence");
+    const std::string_view reply = reader.text("reply");
     if (sequence < session.acked || !session.was_executed(sequence)) {
       return damaged_sessions_error("reply stored for a command that was not executed");
     }
@@ -199,11 +159,11 @@ Result<OnceTable> OnceTable::decode(std::string_view bytes) {
                     static_cast<int>(bytes.front()), static_cast<int>(kVersion)));
   }
   OnceTable table;
-  Reader reader(bytes.substr(1));
-  table.last_id_ = reader.number();
-  table.bytes_max_ = reader.number();
-  for (uint64_t count = reader.number(); count > 0 && !reader.failed(); --count) {
-    const uint64_t id = reader.number();
+  WireReader reader(bytes.substr(1));
+  table.last_id_ = reader.varint("last_id");
+  table.bytes_max_ = reader.varint("bytes_max");
+  for (uint64_t count = reader.varint("count"); count > 0 && !reader.failed(); --count) {
+    const uint64_t id = reader.varint("id");
     auto session = OnceSession::decode(reader);
     if (reader.failed()) break;
     if (!session) return std::unexpected(std::move(session.error()));
@@ -217,7 +177,7 @@ Result<OnceTable> OnceTable::decode(std::string_view bytes) {
     ++table.counts_by_owner_[at->second.owner];
   }
   if (reader.failed()) return damaged_sessions_error("the data is truncated");
-  if (!reader.done()) return damaged_sessions_error("unexpected trailing bytes");
+  if (!reader.rest().empty()) return damaged_sessions_error("unexpected trailing bytes");
   return table;
 }
 

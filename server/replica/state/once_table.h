@@ -27,6 +27,7 @@
 #include <vector>
 
 #include "base/error.h"
+#include "base/wire.h"
 #include "resp/reply_writer.h"
 #include "server/command/transaction/once_command.h"
 #include "storage/data/keyspace.h"
@@ -144,8 +145,6 @@ class OnceTable final : public storage::SnapshotPart {
   data::Keyspace::Digest digest() const;
 
  private:
-  class Reader;
-
   struct CachedReply {
     uint64_t sequence = 0;
     std::string reply;
@@ -178,7 +177,7 @@ class OnceTable final : public storage::SnapshotPart {
     size_t memory() const;
     // once_encoding.cc. decode() reads what follows the id.
     void encode(uint64_t id, std::string& out) const;
-    static Result<OnceSession> decode(Reader& reader);
+    static Result<OnceSession> decode(WireReader& reader);
   };
   using Sessions = std::map<uint64_t, OnceSession>;
   using SessionEntry = Sessions::value_type;        // a session with its number

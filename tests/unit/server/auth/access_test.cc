@@ -1,5 +1,6 @@
 // Logins: whose password counts, from where, and how fast it can be guessed.
 #include "server/command/connection/access.h"
+#include "base/text/split.h"
 
 #include <gmock/gmock.h>
 
