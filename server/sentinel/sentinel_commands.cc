@@ -64,8 +64,8 @@ struct SentinelSubcommand {
 std::span<const SentinelSubcommand> sentinel_subcommands() {
   using enum SentinelCommand::Needs;
   namespace replies = sentinel_replies;
-  static constexpr ArgDoc kName[] = {{.name = "master-name", .type = "string"}};
-  static constexpr ArgDoc kPattern[] = {{.name = "pattern", .type = "pattern"}};
+  static constexpr ArgDoc kName[] = {arg::string("master-name")};
+  static constexpr ArgDoc kPattern[] = {arg::pattern("pattern")};
   static constexpr char kRefused[] = "Not supported. Change the node settings instead.";
   static constexpr SentinelSubcommand kSubcommands[] = {
       {"get-master-addr-by-name", 3, replies::master_address, kMaster,

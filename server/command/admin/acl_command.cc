@@ -182,25 +182,16 @@ void dryrun(LocalContext& context) {
   denial ? context.reply.bulk(denial_details(denial, user->name())) : context.reply.ok();
 }
 
-constexpr ArgDoc kUsername = {.name = "username", .type = "string"};
-constexpr uint32_t kOptionalMultiple = ArgDoc::kOptional | ArgDoc::kMultiple;
-constexpr ArgDoc kCatArguments[] = {
-    {.name = "category", .type = "string", .flags = ArgDoc::kOptional}};
+constexpr ArgDoc kUsername = arg::string("username");
+constexpr ArgDoc kCatArguments[] = {arg::string("category").optional()};
 constexpr ArgDoc kGetuserArguments[] = {kUsername};
-constexpr ArgDoc kSetuserArguments[] = {
-    kUsername, {.name = "rule", .type = "string", .flags = kOptionalMultiple}};
-constexpr ArgDoc kDeluserArguments[] = {
-    {.name = "username", .type = "string", .flags = ArgDoc::kMultiple}};
-constexpr ArgDoc kDryrunArguments[] = {
-    kUsername,
-    {.name = "command", .type = "string"},
-    {.name = "arg", .type = "string", .flags = kOptionalMultiple}};
-constexpr ArgDoc kGenpassArguments[] = {
-    {.name = "bits", .type = "integer", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kCountOrReset[] = {{.name = "count", .type = "integer"},
-                                    {.name = "reset", .type = "pure-token", .token = "RESET"}};
-constexpr ArgDoc kLogArguments[] = {
-    {.name = "operation", .type = "oneof", .flags = ArgDoc::kOptional, .children = kCountOrReset}};
+constexpr ArgDoc kSetuserArguments[] = {kUsername, arg::string("rule").optional().multiple()};
+constexpr ArgDoc kDeluserArguments[] = {arg::string("username").multiple()};
+constexpr ArgDoc kDryrunArguments[] = {kUsername, arg::string("command"),
+                                       arg::string("arg").optional().multiple()};
+constexpr ArgDoc kGenpassArguments[] = {arg::integer("bits").optional()};
+constexpr ArgDoc kCountOrReset[] = {arg::integer("count"), arg::token("reset", "RESET")};
+constexpr ArgDoc kLogArguments[] = {arg::one_of("operation", kCountOrReset).optional()};
 
 constexpr CommandFlags kAclBaseFlags = kNoScript | kLoading | kStale;
 constexpr CommandFlags kUserChangeFlags = kAclBaseFlags | kAdmin | kStateMachine | kHiddenWrite;

@@ -42,20 +42,15 @@ std::string validate_change_rule(Args args) {
   return rule ? "" : rule.error().text;
 }
 
-constexpr ArgDoc optional_rule_argument(const char* name, const char* type, const char* token) {
-  return {.name = name, .type = type, .token = token, .flags = ArgDoc::kOptional};
-}
-constexpr ArgDoc kChangeRuleArguments[] = {
-    {.name = "key", .type = "key"},
-    optional_rule_argument("prefix", "string", "PREFIX"),
-    optional_rule_argument("operations", "string", "ONLY"),
-    optional_rule_argument("value-bytes", "integer", "VALUES"),
-    optional_rule_argument("stream-bytes", "integer", "MAXBYTES"),
-    optional_rule_argument("keep", "pure-token", "KEEP"),
-    optional_rule_argument("range", "string", "SLOTS"),
-    optional_rule_argument("update", "pure-token", "UPDATE")};
-constexpr ArgDoc kDroppedEventsArguments[] = {{.name = "key", .type = "key"},
-                                              {.name = "count", .type = "integer"}};
+constexpr ArgDoc kChangeRuleArguments[] = {arg::key("key"),
+                                           arg::string("prefix", "PREFIX").optional(),
+                                           arg::string("operations", "ONLY").optional(),
+                                           arg::integer("value-bytes", "VALUES").optional(),
+                                           arg::integer("stream-bytes", "MAXBYTES").optional(),
+                                           arg::token("keep", "KEEP").optional(),
+                                           arg::string("range", "SLOTS").optional(),
+                                           arg::token("update", "UPDATE").optional()};
+constexpr ArgDoc kDroppedEventsArguments[] = {arg::key("key"), arg::integer("count")};
 
 constexpr CommandFlags kChangesFlags = kAdmin | kNoScript | kNoMulti | kStateMachine;
 constexpr KeySpec kChangeStreamKey = key_at(kChangeStreamAt, kKeyRw | kKeyInsert);

@@ -177,19 +177,14 @@ void command_list(LocalContext& context) {
 
 constexpr CommandFlags kCommandFlags = kLoading | kStale | kConnectionCategory;
 
-constexpr ArgDoc kNamesArgument[] = {
-    {.name = "command-name", .type = "string", .flags = ArgDoc::kOptional | ArgDoc::kMultiple}};
-constexpr ArgDoc kCallArguments[] = {
-    {.name = "command", .type = "string"},
-    {.name = "arg", .type = "string", .flags = ArgDoc::kOptional | ArgDoc::kMultiple}};
-constexpr ArgDoc kListFilters[] = {{.name = "module-name", .type = "string", .token = "MODULE"},
-                                   {.name = "category", .type = "string", .token = "ACLCAT"},
-                                   {.name = "pattern", .type = "pattern", .token = "PATTERN"}};
-constexpr ArgDoc kCommandListArguments[] = {{.name = "filterby",
-                                             .type = "oneof",
-                                             .token = "FILTERBY",
-                                             .flags = ArgDoc::kOptional,
-                                             .children = kListFilters}};
+constexpr ArgDoc kNamesArgument[] = {arg::string("command-name").optional().multiple()};
+constexpr ArgDoc kCallArguments[] = {arg::string("command"),
+                                     arg::string("arg").optional().multiple()};
+constexpr ArgDoc kListFilters[] = {arg::string("module-name", "MODULE"),
+                                   arg::string("category", "ACLCAT"),
+                                   arg::pattern("pattern", "PATTERN")};
+constexpr ArgDoc kCommandListArguments[] = {
+    arg::one_of("filterby", kListFilters, "FILTERBY").optional()};
 
 constexpr CommandSpec subcommand(const char* name, int arity, LocalHandler handler,
                                  const char* summary, const char* since, const char* complexity,

@@ -107,20 +107,12 @@ void lolwut(LocalContext& context) {
       "txt", fmt::format("{}\nRedis ver. {}, RaftKV {}\n", kRaft, kRedisVersion, kRaftkvVersion));
 }
 
-constexpr ArgDoc kFailoverTargetArguments[] = {
-    {.name = "host", .type = "string"},
-    {.name = "port", .type = "integer"},
-    {.name = "force", .type = "pure-token", .token = "FORCE", .flags = ArgDoc::kOptional}};
+constexpr ArgDoc kFailoverTargetArguments[] = {arg::string("host"), arg::integer("port"),
+                                               arg::token("force", "FORCE").optional()};
 constexpr ArgDoc kFailoverArguments[] = {
-    {.name = "target",
-     .type = "block",
-     .token = "TO",
-     .flags = ArgDoc::kOptional,
-     .children = kFailoverTargetArguments},
-    {.name = "abort", .type = "pure-token", .token = "ABORT", .flags = ArgDoc::kOptional},
-    {.name = "milliseconds", .type = "integer", .token = "TIMEOUT", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kLolwutArguments[] = {
-    {.name = "version", .type = "integer", .token = "VERSION", .flags = ArgDoc::kOptional}};
+    arg::block("target", kFailoverTargetArguments, "TO").optional(),
+    arg::token("abort", "ABORT").optional(), arg::integer("milliseconds", "TIMEOUT").optional()};
+constexpr ArgDoc kLolwutArguments[] = {arg::integer("version", "VERSION").optional()};
 
 }  // namespace
 

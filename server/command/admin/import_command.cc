@@ -41,15 +41,11 @@ std::string validate_import_apply(Args args) {
   return fmt::format("ERR import progress must not exceed {} bytes", kImportProgressBytesMax);
 }
 
-constexpr ArgDoc kImportBeginArguments[] = {
-    {.name = "token", .type = "string"},
-    {.name = "source", .type = "string"},
-    {.name = "previous-token", .type = "string", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kImportApplyArguments[] = {{.name = "token", .type = "string"},
-                                            {.name = "sequence", .type = "integer"},
-                                            {.name = "progress", .type = "string"},
-                                            {.name = "commands", .type = "string"}};
-constexpr ArgDoc kImportEndArguments[] = {{.name = "token", .type = "string"}};
+constexpr ArgDoc kImportBeginArguments[] = {arg::string("token"), arg::string("source"),
+                                            arg::string("previous-token").optional()};
+constexpr ArgDoc kImportApplyArguments[] = {arg::string("token"), arg::integer("sequence"),
+                                            arg::string("progress"), arg::string("commands")};
+constexpr ArgDoc kImportEndArguments[] = {arg::string("token")};
 
 constexpr CommandFlags kImportFlags = kAdmin | kNoScript | kNoMulti | kStateMachine;
 

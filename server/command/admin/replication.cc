@@ -49,8 +49,7 @@ void replconf(LocalContext& context) {
   context.reply.ok();
 }
 
-constexpr ArgDoc kPsyncArguments[] = {{.name = "replicationid", .type = "string"},
-                                      {.name = "offset", .type = "integer"}};
+constexpr ArgDoc kPsyncArguments[] = {arg::string("replicationid"), arg::integer("offset")};
 constexpr CommandFlags kSyncFlags = kAdmin | kNoScript | kNoAsyncLoading | kNoMulti | kLeaderOnly;
 
 }  // namespace

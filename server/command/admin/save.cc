@@ -27,8 +27,7 @@ void lastsave(LocalContext& context) {
   context.reply.integer(static_cast<int64_t>(last_save_s(context.host)));
 }
 
-constexpr ArgDoc kBgsaveArguments[] = {
-    {.name = "schedule", .type = "pure-token", .token = "SCHEDULE", .flags = ArgDoc::kOptional}};
+constexpr ArgDoc kBgsaveArguments[] = {arg::token("schedule", "SCHEDULE").optional()};
 
 }  // namespace
 

@@ -78,24 +78,16 @@ void shutdown(LocalContext& context) {
   context.host.node.request_shutdown(/*may_save=*/!nosave);
 }
 
-constexpr ArgDoc kInfoArguments[] = {
-    {.name = "section", .type = "string", .flags = ArgDoc::kOptional | ArgDoc::kMultiple}};
-constexpr ArgDoc kSaveChoice[] = {{.name = "nosave", .type = "pure-token", .token = "NOSAVE"},
-                                  {.name = "save", .type = "pure-token", .token = "SAVE"}};
+constexpr ArgDoc kInfoArguments[] = {arg::string("section").optional().multiple()};
+constexpr ArgDoc kSaveChoice[] = {arg::token("nosave", "NOSAVE"), arg::token("save", "SAVE")};
 constexpr ArgDoc kShutdownArguments[] = {
-    {.name = "nosave_save", .type = "oneof", .flags = ArgDoc::kOptional, .children = kSaveChoice},
-    {.name = "now", .type = "pure-token", .token = "NOW", .flags = ArgDoc::kOptional},
-    {.name = "force", .type = "pure-token", .token = "FORCE", .flags = ArgDoc::kOptional},
-    {.name = "abort", .type = "pure-token", .token = "ABORT", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kMasterAddress[] = {{.name = "host", .type = "string"},
-                                     {.name = "port", .type = "integer"}};
-constexpr ArgDoc kNoOne[] = {{.name = "no", .type = "pure-token", .token = "NO"},
-                             {.name = "one", .type = "pure-token", .token = "ONE"}};
-constexpr ArgDoc kReplicaofForms[] = {
-    {.name = "host-port", .type = "block", .children = kMasterAddress},
-    {.name = "no-one", .type = "block", .children = kNoOne}};
-constexpr ArgDoc kReplicaofArguments[] = {
-    {.name = "args", .type = "oneof", .children = kReplicaofForms}};
+    arg::one_of("nosave_save", kSaveChoice).optional(), arg::token("now", "NOW").optional(),
+    arg::token("force", "FORCE").optional(), arg::token("abort", "ABORT").optional()};
+constexpr ArgDoc kMasterAddress[] = {arg::string("host"), arg::integer("port")};
+constexpr ArgDoc kNoOne[] = {arg::token("no", "NO"), arg::token("one", "ONE")};
+constexpr ArgDoc kReplicaofForms[] = {arg::block("host-port", kMasterAddress),
+                                      arg::block("no-one", kNoOne)};
+constexpr ArgDoc kReplicaofArguments[] = {arg::one_of("args", kReplicaofForms)};
 
 }  // namespace
 

@@ -8,79 +8,50 @@
 namespace raftkv::server::bitmap {
 namespace {
 
-constexpr ArgDoc kKey = {.name = "key", .type = "key"};
-constexpr ArgDoc kOffset = {.name = "offset", .type = "integer"};
-constexpr ArgDoc kStart = {.name = "start", .type = "integer"};
-constexpr ArgDoc kEnd = {.name = "end", .type = "integer"};
-constexpr ArgDoc kEncoding = {.name = "encoding", .type = "string"};
-constexpr ArgDoc kValue = {.name = "value", .type = "integer"};
+constexpr ArgDoc kKey = arg::key("key");
+constexpr ArgDoc kOffset = arg::integer("offset");
+constexpr ArgDoc kStart = arg::integer("start");
+constexpr ArgDoc kEnd = arg::integer("end");
+constexpr ArgDoc kEncoding = arg::string("encoding");
+constexpr ArgDoc kValue = arg::integer("value");
 
 constexpr ArgDoc kSetbitArguments[] = {kKey, kOffset, kValue};
 constexpr ArgDoc kGetbitArguments[] = {kKey, kOffset};
 
-constexpr ArgDoc kUnits[] = {{.name = "byte", .type = "pure-token", .token = "BYTE"},
-                             {.name = "bit", .type = "pure-token", .token = "BIT"}};
-constexpr ArgDoc kUnit = {
-    .name = "index_unit", .type = "oneof", .flags = ArgDoc::kOptional, .children = kUnits};
+constexpr ArgDoc kUnits[] = {arg::token("byte", "BYTE"), arg::token("bit", "BIT")};
+constexpr ArgDoc kUnit = arg::one_of("index_unit", kUnits).optional();
 constexpr ArgDoc kPositionEnd[] = {kEnd, kUnit};
-constexpr ArgDoc kPositionRange[] = {
-    kStart,
-    {.name = "end_index", .type = "block", .flags = ArgDoc::kOptional, .children = kPositionEnd}};
-constexpr ArgDoc kBitcountArguments[] = {
-    kKey,
-    {.name = "index", .type = "block", .flags = ArgDoc::kOptional, .children = kPositionRange}};
-constexpr ArgDoc kBitposArguments[] = {
-    kKey,
-    {.name = "bit", .type = "integer"},
-    {.name = "index", .type = "block", .flags = ArgDoc::kOptional, .children = kPositionRange}};
+constexpr ArgDoc kPositionRange[] = {kStart, arg::block("end_index", kPositionEnd).optional()};
+constexpr ArgDoc kBitcountArguments[] = {kKey, arg::block("index", kPositionRange).optional()};
+constexpr ArgDoc kBitposArguments[] = {kKey, arg::integer("bit"),
+                                       arg::block("index", kPositionRange).optional()};
 
-constexpr ArgDoc kBitOperations[] = {{.name = "and", .type = "pure-token", .token = "AND"},
-                                     {.name = "or", .type = "pure-token", .token = "OR"},
-                                     {.name = "xor", .type = "pure-token", .token = "XOR"},
-                                     {.name = "not", .type = "pure-token", .token = "NOT"},
-                                     {.name = "diff", .type = "pure-token", .token = "DIFF"},
-                                     {.name = "diff1", .type = "pure-token", .token = "DIFF1"},
-                                     {.name = "andor", .type = "pure-token", .token = "ANDOR"},
-                                     {.name = "one", .type = "pure-token", .token = "ONE"}};
-constexpr ArgDoc kBitopArguments[] = {
-    {.name = "operation", .type = "oneof", .children = kBitOperations},
-    {.name = "destkey", .type = "key"},
-    {.name = "key", .type = "key", .flags = ArgDoc::kMultiple}};
+constexpr ArgDoc kBitOperations[] = {arg::token("and", "AND"),     arg::token("or", "OR"),
+                                     arg::token("xor", "XOR"),     arg::token("not", "NOT"),
+                                     arg::token("diff", "DIFF"),   arg::token("diff1", "DIFF1"),
+                                     arg::token("andor", "ANDOR"), arg::token("one", "ONE")};
+constexpr ArgDoc kBitopArguments[] = {arg::one_of("operation", kBitOperations), arg::key("destkey"),
+                                      arg::key("key").multiple()};
 
 constexpr ArgDoc kEncodingAndOffset[] = {kEncoding, kOffset};
 constexpr ArgDoc kFieldValue[] = {kEncoding, kOffset, kValue};
-constexpr ArgDoc kFieldIncrement[] = {kEncoding, kOffset, {.name = "increment", .type = "integer"}};
-constexpr ArgDoc kOverflows[] = {{.name = "wrap", .type = "pure-token", .token = "WRAP"},
-                                 {.name = "sat", .type = "pure-token", .token = "SAT"},
-                                 {.name = "fail", .type = "pure-token", .token = "FAIL"}};
+constexpr ArgDoc kFieldIncrement[] = {kEncoding, kOffset, arg::integer("increment")};
+constexpr ArgDoc kOverflows[] = {arg::token("wrap", "WRAP"), arg::token("sat", "SAT"),
+                                 arg::token("fail", "FAIL")};
 constexpr ArgDoc kFieldWrites[] = {
-    {.name = "encoding_offset_value", .type = "block", .token = "SET", .children = kFieldValue},
-    {.name = "encoding_offset_increment",
-     .type = "block",
-     .token = "INCRBY",
-     .children = kFieldIncrement}};
-constexpr ArgDoc kFieldWrite[] = {
-    {.name = "wrap_sat_fail",
-     .type = "oneof",
-     .token = "OVERFLOW",
-     .flags = ArgDoc::kOptional,
-     .children = kOverflows},
-    {.name = "write_operation", .type = "oneof", .children = kFieldWrites}};
-constexpr ArgDoc kFieldOperations[] = {
-    {.name = "encoding_offset", .type = "block", .token = "GET", .children = kEncodingAndOffset},
-    {.name = "write", .type = "block", .children = kFieldWrite}};
-constexpr ArgDoc kBitfieldArguments[] = {kKey,
-                                         {.name = "operation",
-                                          .type = "oneof",
-                                          .flags = ArgDoc::kOptional | ArgDoc::kMultiple,
-                                          .children = kFieldOperations}};
-constexpr ArgDoc kBitfieldRoArguments[] = {
-    kKey,
-    {.name = "encoding_offset",
-     .type = "block",
-     .token = "GET",
-     .flags = ArgDoc::kOptional | ArgDoc::kMultiple | ArgDoc::kMultipleToken,
-     .children = kEncodingAndOffset}};
+    arg::block("encoding_offset_value", kFieldValue, "SET"),
+    arg::block("encoding_offset_increment", kFieldIncrement, "INCRBY")};
+constexpr ArgDoc kFieldWrite[] = {arg::one_of("wrap_sat_fail", kOverflows, "OVERFLOW").optional(),
+                                  arg::one_of("write_operation", kFieldWrites)};
+constexpr ArgDoc kFieldOperations[] = {arg::block("encoding_offset", kEncodingAndOffset, "GET"),
+                                       arg::block("write", kFieldWrite)};
+constexpr ArgDoc kBitfieldArguments[] = {
+    kKey, arg::one_of("operation", kFieldOperations).optional().multiple()};
+constexpr ArgDoc kBitfieldRoArguments[] = {kKey,
+                                           arg::block("encoding_offset", kEncodingAndOffset, "GET")
+                                               .optional()
+                                               .multiple()
+                                               .multiple_token()};
 
 bool bitfield_only_reads(Args args) {
   return !has_any_word(args.subspan(2), {"SET", "INCRBY"});

@@ -7,41 +7,30 @@
 namespace raftkv::server::bloom {
 namespace {
 
-constexpr ArgDoc kKey = {.name = "key", .type = "key"};
-constexpr ArgDoc kItems = {.name = "item", .type = "string", .flags = ArgDoc::kMultiple};
-constexpr ArgDoc kIterator = {.name = "iterator", .type = "integer"};
-constexpr ArgDoc kExpansion = {
-    .name = "expansion", .type = "integer", .token = "EXPANSION", .flags = ArgDoc::kOptional};
-constexpr ArgDoc kNonScaling = {
-    .name = "nonscaling", .type = "pure-token", .token = "NONSCALING", .flags = ArgDoc::kOptional};
+constexpr ArgDoc kKey = arg::key("key");
+constexpr ArgDoc kItems = arg::string("item").multiple();
+constexpr ArgDoc kIterator = arg::integer("iterator");
+constexpr ArgDoc kExpansion = arg::integer("expansion", "EXPANSION").optional();
+constexpr ArgDoc kNonScaling = arg::token("nonscaling", "NONSCALING").optional();
 
-constexpr ArgDoc kReserveArguments[] = {kKey,
-                                        {.name = "error_rate", .type = "double"},
-                                        {.name = "capacity", .type = "integer"},
-                                        kExpansion,
-                                        kNonScaling};
-constexpr ArgDoc kItemArguments[] = {kKey, {.name = "item", .type = "string"}};
+constexpr ArgDoc kReserveArguments[] = {kKey, arg::real("error_rate"), arg::integer("capacity"),
+                                        kExpansion, kNonScaling};
+constexpr ArgDoc kItemArguments[] = {kKey, arg::string("item")};
 constexpr ArgDoc kItemsArguments[] = {kKey, kItems};
-constexpr ArgDoc kInsertArguments[] = {
-    kKey,
-    {.name = "capacity", .type = "integer", .token = "CAPACITY", .flags = ArgDoc::kOptional},
-    {.name = "error", .type = "double", .token = "ERROR", .flags = ArgDoc::kOptional},
-    kExpansion,
-    {.name = "nocreate", .type = "pure-token", .token = "NOCREATE", .flags = ArgDoc::kOptional},
-    kNonScaling,
-    {.name = "items", .type = "pure-token", .token = "ITEMS"},
-    kItems};
-constexpr ArgDoc kInfoFields[] = {
-    {.name = "capacity", .type = "pure-token", .token = "CAPACITY"},
-    {.name = "size", .type = "pure-token", .token = "SIZE"},
-    {.name = "filters", .type = "pure-token", .token = "FILTERS"},
-    {.name = "items", .type = "pure-token", .token = "ITEMS"},
-    {.name = "expansion", .type = "pure-token", .token = "EXPANSION"}};
-constexpr ArgDoc kInfoArguments[] = {
-    kKey,
-    {.name = "single_value", .type = "oneof", .flags = ArgDoc::kOptional, .children = kInfoFields}};
+constexpr ArgDoc kInsertArguments[] = {kKey,
+                                       arg::integer("capacity", "CAPACITY").optional(),
+                                       arg::real("error", "ERROR").optional(),
+                                       kExpansion,
+                                       arg::token("nocreate", "NOCREATE").optional(),
+                                       kNonScaling,
+                                       arg::token("items", "ITEMS"),
+                                       kItems};
+constexpr ArgDoc kInfoFields[] = {arg::token("capacity", "CAPACITY"), arg::token("size", "SIZE"),
+                                  arg::token("filters", "FILTERS"), arg::token("items", "ITEMS"),
+                                  arg::token("expansion", "EXPANSION")};
+constexpr ArgDoc kInfoArguments[] = {kKey, arg::one_of("single_value", kInfoFields).optional()};
 constexpr ArgDoc kScandumpArguments[] = {kKey, kIterator};
-constexpr ArgDoc kLoadchunkArguments[] = {kKey, kIterator, {.name = "data", .type = "string"}};
+constexpr ArgDoc kLoadchunkArguments[] = {kKey, kIterator, arg::string("data")};
 
 }  // namespace
 

@@ -81,32 +81,20 @@ std::string validate_backup_done(Args args) {
 constexpr CommandFlags kBackupRecordFlags =
     kAdmin | kNoScript | kNoMulti | kFast | kStateMachine | kHiddenWrite;
 
-constexpr ArgDoc kBackupLogArguments[] = {{.name = "index", .type = "integer"},
-                                          {.name = "bytes", .type = "integer"}};
-constexpr ArgDoc kBackupExpectArguments[] = {{.name = "location", .type = "string"},
-                                             {.name = "max-age-seconds", .type = "integer"}};
-constexpr ArgDoc kBackupPeriodArguments[] = {{.name = "first-index", .type = "integer"},
-                                             {.name = "last-index", .type = "integer"}};
-constexpr ArgDoc kBackupWindowArguments[] = {{.name = "oldest-us", .type = "integer"},
-                                             {.name = "continuous-us", .type = "integer"},
-                                             {.name = "keep-seconds", .type = "integer"},
-                                             {.name = "archive", .type = "string"},
-                                             {.name = "period",
-                                              .type = "block",
-                                              .flags = ArgDoc::kMultiple,
-                                              .children = kBackupPeriodArguments}};
-constexpr ArgDoc kBackupDoneArguments[] = {{.name = "location", .type = "string"},
-                                           {.name = "time-us", .type = "integer"},
-                                           {.name = "problem", .type = "string"},
-                                           {.name = "window",
-                                            .type = "block",
-                                            .flags = ArgDoc::kOptional,
-                                            .children = kBackupWindowArguments}};
-constexpr ArgDoc kBackupVerifiedArguments[] = {{.name = "location", .type = "string"},
-                                               {.name = "elapsed-ms", .type = "integer"},
-                                               {.name = "time-us", .type = "integer"},
-                                               {.name = "problem", .type = "string"}};
-constexpr ArgDoc kBackupEndArguments[] = {{.name = "location", .type = "string"}};
+constexpr ArgDoc kBackupLogArguments[] = {arg::integer("index"), arg::integer("bytes")};
+constexpr ArgDoc kBackupExpectArguments[] = {arg::string("location"),
+                                             arg::integer("max-age-seconds")};
+constexpr ArgDoc kBackupPeriodArguments[] = {arg::integer("first-index"),
+                                             arg::integer("last-index")};
+constexpr ArgDoc kBackupWindowArguments[] = {
+    arg::integer("oldest-us"), arg::integer("continuous-us"), arg::integer("keep-seconds"),
+    arg::string("archive"), arg::block("period", kBackupPeriodArguments).multiple()};
+constexpr ArgDoc kBackupDoneArguments[] = {arg::string("location"), arg::integer("time-us"),
+                                           arg::string("problem"),
+                                           arg::block("window", kBackupWindowArguments).optional()};
+constexpr ArgDoc kBackupVerifiedArguments[] = {arg::string("location"), arg::integer("elapsed-ms"),
+                                               arg::integer("time-us"), arg::string("problem")};
+constexpr ArgDoc kBackupEndArguments[] = {arg::string("location")};
 
 constexpr CommandSpec kBackupSubcommands[] = {
     {.name = "log",

@@ -247,26 +247,18 @@ void cluster_epoch_change(LocalContext& context) {
       "ERR the epoch cannot be set: it changes only through elections and slot moves");
 }
 
-constexpr ArgDoc kSlotsArguments[] = {
-    {.name = "slot", .type = "integer", .flags = ArgDoc::kMultiple}};
-constexpr ArgDoc kSlotRange[] = {{.name = "start-slot", .type = "integer"},
-                                 {.name = "end-slot", .type = "integer"}};
-constexpr ArgDoc kSlotRangesArguments[] = {{.name = "start-slot_end-slot",
-                                            .type = "block",
-                                            .flags = ArgDoc::kMultiple,
-                                            .children = kSlotRange}};
-constexpr ArgDoc kSetslotChoice[] = {{.name = "node-id", .type = "string", .token = "IMPORTING"},
-                                     {.name = "node-id", .type = "string", .token = "MIGRATING"},
-                                     {.name = "node-id", .type = "string", .token = "NODE"},
-                                     {.name = "stable", .type = "pure-token", .token = "STABLE"}};
-constexpr ArgDoc kSetslotArguments[] = {
-    {.name = "slot", .type = "integer"},
-    {.name = "subcommand", .type = "oneof", .children = kSetslotChoice}};
-constexpr ArgDoc kEpochArguments[] = {{.name = "config-epoch", .type = "integer"}};
-constexpr ArgDoc kResetChoice[] = {{.name = "hard", .type = "pure-token", .token = "HARD"},
-                                   {.name = "soft", .type = "pure-token", .token = "SOFT"}};
-constexpr ArgDoc kResetArguments[] = {
-    {.name = "hard_soft", .type = "oneof", .flags = ArgDoc::kOptional, .children = kResetChoice}};
+constexpr ArgDoc kSlotsArguments[] = {arg::integer("slot").multiple()};
+constexpr ArgDoc kSlotRange[] = {arg::integer("start-slot"), arg::integer("end-slot")};
+constexpr ArgDoc kSlotRangesArguments[] = {
+    arg::block("start-slot_end-slot", kSlotRange).multiple()};
+constexpr ArgDoc kSetslotChoice[] = {
+    arg::string("node-id", "IMPORTING"), arg::string("node-id", "MIGRATING"),
+    arg::string("node-id", "NODE"), arg::token("stable", "STABLE")};
+constexpr ArgDoc kSetslotArguments[] = {arg::integer("slot"),
+                                        arg::one_of("subcommand", kSetslotChoice)};
+constexpr ArgDoc kEpochArguments[] = {arg::integer("config-epoch")};
+constexpr ArgDoc kResetChoice[] = {arg::token("hard", "HARD"), arg::token("soft", "SOFT")};
+constexpr ArgDoc kResetArguments[] = {arg::one_of("hard_soft", kResetChoice).optional()};
 
 // A command that changes a Redis cluster and always fails here.
 CommandSpec always_failing_spec(const char* name, int arity, LocalHandler why, const char* since,
@@ -285,20 +277,15 @@ CommandSpec always_failing_spec(const char* name, int arity, LocalHandler why, c
       .remark = "Always returns an error that explains why the command is not supported."};
 }
 
-constexpr ArgDoc kKeyArguments[] = {{.name = "key", .type = "string"}};
-constexpr ArgDoc kSlotArguments[] = {{.name = "slot", .type = "integer"}};
-constexpr ArgDoc kNodeArguments[] = {{.name = "node-id", .type = "string"}};
-constexpr ArgDoc kMeetArguments[] = {
-    {.name = "ip", .type = "string"},
-    {.name = "port", .type = "integer"},
-    {.name = "cluster-bus-port", .type = "integer", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kFailoverChoice[] = {
-    {.name = "force", .type = "pure-token", .token = "FORCE"},
-    {.name = "takeover", .type = "pure-token", .token = "TAKEOVER"}};
-constexpr ArgDoc kClusterFailoverArguments[] = {
-    {.name = "options", .type = "oneof", .flags = ArgDoc::kOptional, .children = kFailoverChoice}};
-constexpr ArgDoc kSlotCountArguments[] = {{.name = "slot", .type = "integer"},
-                                          {.name = "count", .type = "integer"}};
+constexpr ArgDoc kKeyArguments[] = {arg::string("key")};
+constexpr ArgDoc kSlotArguments[] = {arg::integer("slot")};
+constexpr ArgDoc kNodeArguments[] = {arg::string("node-id")};
+constexpr ArgDoc kMeetArguments[] = {arg::string("ip"), arg::integer("port"),
+                                     arg::integer("cluster-bus-port").optional()};
+constexpr ArgDoc kFailoverChoice[] = {arg::token("force", "FORCE"),
+                                      arg::token("takeover", "TAKEOVER")};
+constexpr ArgDoc kClusterFailoverArguments[] = {arg::one_of("options", kFailoverChoice).optional()};
+constexpr ArgDoc kSlotCountArguments[] = {arg::integer("slot"), arg::integer("count")};
 
 // Flags of the subcommands that any node answers at any time, also while it loads: clients use them
 // to find the leader.

@@ -118,35 +118,21 @@ void findings(LocalContext& context) {
   }
 }
 
-constexpr ArgDoc kSettingPair[] = {{.name = "setting", .type = "string"},
-                                   {.name = "setting-value", .type = "string"}};
-constexpr ArgDoc kSettingArguments[] = {
-    {.name = "data", .type = "block", .flags = ArgDoc::kMultiple, .children = kSettingPair}};
-constexpr ArgDoc kEvictionScopes[] = {
-    {.name = "allkeys", .type = "pure-token", .token = "ALLKEYS"},
-    {.name = "volatile", .type = "pure-token", .token = "VOLATILE"}};
-constexpr ArgDoc kEvictArguments[] = {
-    {.name = "scope", .type = "oneof", .children = kEvictionScopes},
-    {.name = "key", .type = "key"}};
-constexpr ArgDoc kEventsArguments[] = {
-    {.name = "time-us", .type = "integer", .token = "SINCE", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kAddArguments[] = {
-    {.name = "id", .type = "integer"},
-    {.name = "client-address", .type = "string"},
-    {.name = "peer-address", .type = "string"},
-    {.name = "nopromote", .type = "pure-token", .token = "NOPROMOTE", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kUpdateArguments[] = {
-    {.name = "id", .type = "integer"},
-    {.name = "client-address", .type = "string"},
-    {.name = "peer-address", .type = "string"},
-    {.name = "force", .type = "pure-token", .token = "FORCE", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kVoterArguments[] = {
-    {.name = "id", .type = "integer"},
-    {.name = "force", .type = "pure-token", .token = "FORCE", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kTransferArguments[] = {
-    {.name = "id", .type = "integer", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kResetClockArguments[] = {
-    {.name = "confirm", .type = "pure-token", .token = "CONFIRM", .flags = ArgDoc::kOptional}};
+constexpr ArgDoc kSettingPair[] = {arg::string("setting"), arg::string("setting-value")};
+constexpr ArgDoc kSettingArguments[] = {arg::block("data", kSettingPair).multiple()};
+constexpr ArgDoc kEvictionScopes[] = {arg::token("allkeys", "ALLKEYS"),
+                                      arg::token("volatile", "VOLATILE")};
+constexpr ArgDoc kEvictArguments[] = {arg::one_of("scope", kEvictionScopes), arg::key("key")};
+constexpr ArgDoc kEventsArguments[] = {arg::integer("time-us", "SINCE").optional()};
+constexpr ArgDoc kAddArguments[] = {arg::integer("id"), arg::string("client-address"),
+                                    arg::string("peer-address"),
+                                    arg::token("nopromote", "NOPROMOTE").optional()};
+constexpr ArgDoc kUpdateArguments[] = {arg::integer("id"), arg::string("client-address"),
+                                       arg::string("peer-address"),
+                                       arg::token("force", "FORCE").optional()};
+constexpr ArgDoc kVoterArguments[] = {arg::integer("id"), arg::token("force", "FORCE").optional()};
+constexpr ArgDoc kTransferArguments[] = {arg::integer("id").optional()};
+constexpr ArgDoc kResetClockArguments[] = {arg::token("confirm", "CONFIRM").optional()};
 
 constexpr CommandFlags kClusterChangeFlags =
     kAdmin | kNoScript | kNoMulti | kBlocking | kLeaderOnly;

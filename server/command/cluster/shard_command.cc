@@ -27,7 +27,9 @@ uint64_t read_unsigned(ArgReader& in, std::string_view name, uint64_t min, uint6
   return min;
 }
 
-uint32_t read_shard_number(ArgReader& in) { return static_cast<uint32_t>(read_unsigned(in, "shard", 1, kShardsMax)); }
+uint32_t read_shard_number(ArgReader& in) {
+  return static_cast<uint32_t>(read_unsigned(in, "shard", 1, kShardsMax));
+}
 
 std::string_view read_import_token(ArgReader& in) {
   const std::string_view text = in.word();
@@ -40,7 +42,8 @@ std::string_view read_import_token(ArgReader& in) {
 
 SlotSet read_slot_set(ArgReader& in) {
   const auto slots = SlotSet::parse(in.word());
-  if (!slots || slots->empty()) in.fail(slots ? "ERR no slots specified" : "ERR " + slots.error().text);
+  if (!slots || slots->empty())
+    in.fail(slots ? "ERR no slots specified" : "ERR " + slots.error().text);
   return slots.value_or(SlotSet());
 }
 
@@ -125,29 +128,25 @@ std::string validate_handoff_pause(Args args) {
   return in.error();
 }
 
-constexpr ArgDoc kTopologyArg = {.name = "topology", .type = "string"};
-constexpr ArgDoc kSlotsArg = {.name = "slots", .type = "string"};
-constexpr ArgDoc kSlotEpochArg = {.name = "epoch", .type = "integer"};
-constexpr ArgDoc kSharedVersionArg = {.name = "shared-version", .type = "integer"};
-constexpr ArgDoc kMovingRulesArg = {.name = "rules", .type = "string", .flags = ArgDoc::kOptional};
-constexpr ArgDoc kShardJoinArguments[] = {
-    {.name = "number", .type = "integer"}, kTopologyArg, kSharedVersionArg};
-constexpr ArgDoc kShardOfferArguments[] = {
-    kShardJoinArguments[0],
-    kTopologyArg,
-    {.name = "probe", .type = "pure-token", .token = "PROBE", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kShardAdoptedArguments[] = {kSharedVersionArg,
-                                             {.name = "definitions-version", .type = "integer"},
-                                             {.name = "settled", .type = "integer"}};
-constexpr ArgDoc kShardImportArguments[] = {
-    {.name = "token", .type = "string"}, kSlotsArg, kSlotEpochArg, kMovingRulesArg};
-constexpr ArgDoc kShardPauseArguments[] = {{.name = "milliseconds", .type = "integer"}};
+constexpr ArgDoc kTopologyArg = arg::string("topology");
+constexpr ArgDoc kSlotsArg = arg::string("slots");
+constexpr ArgDoc kSlotEpochArg = arg::integer("epoch");
+constexpr ArgDoc kSharedVersionArg = arg::integer("shared-version");
+constexpr ArgDoc kMovingRulesArg = arg::string("rules").optional();
+constexpr ArgDoc kShardJoinArguments[] = {arg::integer("number"), kTopologyArg, kSharedVersionArg};
+constexpr ArgDoc kShardOfferArguments[] = {kShardJoinArguments[0], kTopologyArg,
+                                           arg::token("probe", "PROBE").optional()};
+constexpr ArgDoc kShardAdoptedArguments[] = {kSharedVersionArg, arg::integer("definitions-version"),
+                                             arg::integer("settled")};
+constexpr ArgDoc kShardImportArguments[] = {arg::string("token"), kSlotsArg, kSlotEpochArg,
+                                            kMovingRulesArg};
+constexpr ArgDoc kShardPauseArguments[] = {arg::integer("milliseconds")};
 constexpr ArgDoc kShardHandoffArguments[] = {kSlotsArg,
                                              kSlotEpochArg,
-                                             {.name = "target", .type = "integer"},
-                                             {.name = "grant-token", .type = "integer"},
-                                             {.name = "replication-id", .type = "string"},
-                                             {.name = "offset", .type = "integer"},
+                                             arg::integer("target"),
+                                             arg::integer("grant-token"),
+                                             arg::string("replication-id"),
+                                             arg::integer("offset"),
                                              kMovingRulesArg};
 
 constexpr CommandFlags kShardFlags = kAdmin | kNoScript | kNoMulti;

@@ -49,10 +49,8 @@ void snapshot_read(LocalContext& context) {
   context.reply.bulk(*bytes);
 }
 
-constexpr ArgDoc kReadArguments[] = {{.name = "index", .type = "integer"},
-                                     {.name = "term", .type = "integer"},
-                                     {.name = "offset", .type = "integer"},
-                                     {.name = "count", .type = "integer"}};
+constexpr ArgDoc kReadArguments[] = {arg::integer("index"), arg::integer("term"),
+                                     arg::integer("offset"), arg::integer("count")};
 
 std::span<const CommandSpec> snapshot_subcommands() {
   static constexpr CommandSpec kSubcommands[] = {

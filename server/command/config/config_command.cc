@@ -184,12 +184,9 @@ void config_rewrite(LocalContext& context) {
   context.reply.ok();
 }
 
-constexpr ArgDoc kGetArguments[] = {
-    {.name = "parameter", .type = "string", .flags = ArgDoc::kMultiple}};
-constexpr ArgDoc kSetPair[] = {{.name = "parameter", .type = "string"},
-                               {.name = "value", .type = "string"}};
-constexpr ArgDoc kConfigSetArguments[] = {
-    {.name = "parameter_value", .type = "block", .flags = ArgDoc::kMultiple, .children = kSetPair}};
+constexpr ArgDoc kGetArguments[] = {arg::string("parameter").multiple()};
+constexpr ArgDoc kSetPair[] = {arg::string("parameter"), arg::string("value")};
+constexpr ArgDoc kConfigSetArguments[] = {arg::block("parameter_value", kSetPair).multiple()};
 
 constexpr CommandFlags kConfigAdminFlags = kAdmin | kNoScript | kLoading | kStale;
 

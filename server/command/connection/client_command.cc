@@ -92,87 +92,60 @@ void client_reply(LocalContext& context) {
   }
 }
 
-constexpr ArgDoc kOnOffChoice[] = {{.name = "on", .type = "pure-token", .token = "ON"},
-                                   {.name = "off", .type = "pure-token", .token = "OFF"}};
-constexpr ArgDoc kOnOffArguments[] = {
-    {.name = "enabled", .type = "oneof", .children = kOnOffChoice}};
-constexpr ArgDoc kReplyModes[] = {{.name = "on", .type = "pure-token", .token = "ON"},
-                                  {.name = "off", .type = "pure-token", .token = "OFF"},
-                                  {.name = "skip", .type = "pure-token", .token = "SKIP"}};
-constexpr ArgDoc kReplyArguments[] = {
-    {.name = "on_off_skip", .type = "oneof", .children = kReplyModes}};
-constexpr ArgDoc kSetnameArguments[] = {{.name = "connection-name", .type = "string"}};
-constexpr ArgDoc kInfoAttributes[] = {{.name = "libname", .type = "string", .token = "LIB-NAME"},
-                                      {.name = "libver", .type = "string", .token = "LIB-VER"}};
-constexpr ArgDoc kSetinfoArguments[] = {
-    {.name = "attr", .type = "oneof", .children = kInfoAttributes}};
-constexpr ArgDoc kCapaArguments[] = {
-    {.name = "capability", .type = "string", .flags = ArgDoc::kMultiple}};
+constexpr ArgDoc kOnOffChoice[] = {arg::token("on", "ON"), arg::token("off", "OFF")};
+constexpr ArgDoc kOnOffArguments[] = {arg::one_of("enabled", kOnOffChoice)};
+constexpr ArgDoc kReplyModes[] = {arg::token("on", "ON"), arg::token("off", "OFF"),
+                                  arg::token("skip", "SKIP")};
+constexpr ArgDoc kReplyArguments[] = {arg::one_of("on_off_skip", kReplyModes)};
+constexpr ArgDoc kSetnameArguments[] = {arg::string("connection-name")};
+constexpr ArgDoc kInfoAttributes[] = {arg::string("libname", "LIB-NAME"),
+                                      arg::string("libver", "LIB-VER")};
+constexpr ArgDoc kSetinfoArguments[] = {arg::one_of("attr", kInfoAttributes)};
+constexpr ArgDoc kCapaArguments[] = {arg::string("capability").multiple()};
 constexpr ArgDoc kClientTypeChoice[] = {
-    {.name = "normal", .type = "pure-token", .token = "NORMAL"},
-    {.name = "master", .type = "pure-token", .token = "MASTER"},
-    {.name = "slave", .type = "pure-token", .token = "SLAVE"},
-    {.name = "replica", .type = "pure-token", .token = "REPLICA"},
-    {.name = "pubsub", .type = "pure-token", .token = "PUBSUB"}};
-constexpr ArgDoc kSkipMe[] = {{.name = "yes", .type = "pure-token", .token = "YES"},
-                              {.name = "no", .type = "pure-token", .token = "NO"}};
-constexpr ArgDoc filter_doc(const char* token, const char* name, const char* type = "string",
-                            std::span<const ArgDoc> choices = {}) {
-  return {
-      .name = name, .type = type, .token = token, .flags = ArgDoc::kOptional, .children = choices};
-}
-constexpr ArgDoc kClientFilters[] = {{.name = "client-id",
-                                      .type = "integer",
-                                      .token = "ID",
-                                      .flags = ArgDoc::kOptional | ArgDoc::kMultiple},
-                                     filter_doc("TYPE", "client-type", "oneof", kClientTypeChoice),
-                                     filter_doc("USER", "username"),
-                                     filter_doc("ADDR", "addr"),
-                                     filter_doc("LADDR", "laddr"),
-                                     filter_doc("SKIPME", "skipme", "oneof", kSkipMe),
-                                     filter_doc("MAXAGE", "maxage", "integer"),
-                                     filter_doc("NAME", "name"),
-                                     filter_doc("IDLE", "idle", "integer"),
-                                     filter_doc("FLAGS", "flags"),
-                                     filter_doc("LIB-NAME", "lib-name"),
-                                     filter_doc("LIB-VER", "lib-ver"),
-                                     filter_doc("DB", "db", "integer"),
-                                     filter_doc("CAPA", "capa"),
-                                     filter_doc("IP", "ip")};
+    arg::token("normal", "NORMAL"), arg::token("master", "MASTER"), arg::token("slave", "SLAVE"),
+    arg::token("replica", "REPLICA"), arg::token("pubsub", "PUBSUB")};
+constexpr ArgDoc kSkipMe[] = {arg::token("yes", "YES"), arg::token("no", "NO")};
+constexpr ArgDoc kClientFilters[] = {
+    arg::integer("client-id", "ID").optional().multiple(),
+    arg::one_of("client-type", kClientTypeChoice, "TYPE").optional(),
+    arg::string("username", "USER").optional(),
+    arg::string("addr", "ADDR").optional(),
+    arg::string("laddr", "LADDR").optional(),
+    arg::one_of("skipme", kSkipMe, "SKIPME").optional(),
+    arg::integer("maxage", "MAXAGE").optional(),
+    arg::string("name", "NAME").optional(),
+    arg::integer("idle", "IDLE").optional(),
+    arg::string("flags", "FLAGS").optional(),
+    arg::string("lib-name", "LIB-NAME").optional(),
+    arg::string("lib-ver", "LIB-VER").optional(),
+    arg::integer("db", "DB").optional(),
+    arg::string("capa", "CAPA").optional(),
+    arg::string("ip", "IP").optional()};
 constexpr char kFiltersRemark[] =
     "Supports the same filters as Valkey 9. "
     "All filters except `SKIPME`, `MAXAGE` and `IDLE` have a negated form, such as `NOT-ID`.";
-constexpr ArgDoc kKillForms[] = {
-    {.name = "ip:port", .type = "string"},
-    {.name = "filter", .type = "oneof", .flags = ArgDoc::kMultiple, .children = kClientFilters}};
-constexpr ArgDoc kKillArguments[] = {{.name = "filter", .type = "oneof", .children = kKillForms}};
+constexpr ArgDoc kKillForms[] = {arg::string("ip:port"),
+                                 arg::one_of("filter", kClientFilters).multiple()};
+constexpr ArgDoc kKillArguments[] = {arg::one_of("filter", kKillForms)};
 
 constexpr ArgDoc kTrackingArguments[] = {
-    {.name = "status", .type = "oneof", .children = kOnOffChoice},
-    {.name = "client-id", .type = "integer", .token = "REDIRECT", .flags = ArgDoc::kOptional},
-    {.name = "prefix",
-     .type = "string",
-     .token = "PREFIX",
-     .flags = ArgDoc::kOptional | ArgDoc::kMultiple | ArgDoc::kMultipleToken},
-    {.name = "BCAST", .type = "pure-token", .token = "BCAST", .flags = ArgDoc::kOptional},
-    {.name = "OPTIN", .type = "pure-token", .token = "OPTIN", .flags = ArgDoc::kOptional},
-    {.name = "OPTOUT", .type = "pure-token", .token = "OPTOUT", .flags = ArgDoc::kOptional},
-    {.name = "NOLOOP", .type = "pure-token", .token = "NOLOOP", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kYesOrNo[] = {{.name = "yes", .type = "pure-token", .token = "YES"},
-                               {.name = "no", .type = "pure-token", .token = "NO"}};
-constexpr ArgDoc kCachingArguments[] = {{.name = "mode", .type = "oneof", .children = kYesOrNo}};
-constexpr ArgDoc kPauseModes[] = {{.name = "write", .type = "pure-token", .token = "WRITE"},
-                                  {.name = "all", .type = "pure-token", .token = "ALL"}};
-constexpr ArgDoc kPauseArguments[] = {
-    {.name = "timeout", .type = "integer"},
-    {.name = "mode", .type = "oneof", .flags = ArgDoc::kOptional, .children = kPauseModes}};
-constexpr ArgDoc kUnblockReasons[] = {{.name = "timeout", .type = "pure-token", .token = "TIMEOUT"},
-                                      {.name = "error", .type = "pure-token", .token = "ERROR"}};
-constexpr ArgDoc kUnblockArguments[] = {{.name = "client-id", .type = "integer"},
-                                        {.name = "timeout_error",
-                                         .type = "oneof",
-                                         .flags = ArgDoc::kOptional,
-                                         .children = kUnblockReasons}};
+    arg::one_of("status", kOnOffChoice),
+    arg::integer("client-id", "REDIRECT").optional(),
+    arg::string("prefix", "PREFIX").optional().multiple().multiple_token(),
+    arg::token("BCAST", "BCAST").optional(),
+    arg::token("OPTIN", "OPTIN").optional(),
+    arg::token("OPTOUT", "OPTOUT").optional(),
+    arg::token("NOLOOP", "NOLOOP").optional()};
+constexpr ArgDoc kYesOrNo[] = {arg::token("yes", "YES"), arg::token("no", "NO")};
+constexpr ArgDoc kCachingArguments[] = {arg::one_of("mode", kYesOrNo)};
+constexpr ArgDoc kPauseModes[] = {arg::token("write", "WRITE"), arg::token("all", "ALL")};
+constexpr ArgDoc kPauseArguments[] = {arg::integer("timeout"),
+                                      arg::one_of("mode", kPauseModes).optional()};
+constexpr ArgDoc kUnblockReasons[] = {arg::token("timeout", "TIMEOUT"),
+                                      arg::token("error", "ERROR")};
+constexpr ArgDoc kUnblockArguments[] = {arg::integer("client-id"),
+                                        arg::one_of("timeout_error", kUnblockReasons).optional()};
 
 constexpr CommandFlags kOwnClientFlags = kNoScript | kLoading | kStale | kKeepsClientCaching;
 constexpr CommandFlags kOtherClientsFlags = kOwnClientFlags | kAdmin;

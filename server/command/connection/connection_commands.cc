@@ -164,25 +164,15 @@ void reset(LocalContext& context) {
   context.reply.simple("RESET");
 }
 
-constexpr ArgDoc kPingArguments[] = {
-    {.name = "message", .type = "string", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kEchoArguments[] = {{.name = "message", .type = "string"}};
-constexpr ArgDoc kAuthArguments[] = {
-    {.name = "username", .type = "string", .flags = ArgDoc::kOptional},
-    {.name = "password", .type = "string"}};
-constexpr ArgDoc kSelectArguments[] = {{.name = "index", .type = "integer"}};
-constexpr ArgDoc kHelloAuth[] = {{.name = "username", .type = "string"},
-                                 {.name = "password", .type = "string"}};
-constexpr ArgDoc kHelloOptions[] = {
-    {.name = "protover", .type = "integer"},
-    {.name = "username_password",
-     .type = "block",
-     .token = "AUTH",
-     .flags = ArgDoc::kOptional,
-     .children = kHelloAuth},
-    {.name = "clientname", .type = "string", .token = "SETNAME", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kHelloArguments[] = {
-    {.name = "arguments", .type = "block", .flags = ArgDoc::kOptional, .children = kHelloOptions}};
+constexpr ArgDoc kPingArguments[] = {arg::string("message").optional()};
+constexpr ArgDoc kEchoArguments[] = {arg::string("message")};
+constexpr ArgDoc kAuthArguments[] = {arg::string("username").optional(), arg::string("password")};
+constexpr ArgDoc kSelectArguments[] = {arg::integer("index")};
+constexpr ArgDoc kHelloAuth[] = {arg::string("username"), arg::string("password")};
+constexpr ArgDoc kHelloOptions[] = {arg::integer("protover"),
+                                    arg::block("username_password", kHelloAuth, "AUTH").optional(),
+                                    arg::string("clientname", "SETNAME").optional()};
+constexpr ArgDoc kHelloArguments[] = {arg::block("arguments", kHelloOptions).optional()};
 
 constexpr CommandFlags kAlwaysAllowedFlags =
     kNoScript | kLoading | kStale | kFast | kNoAuth | kAllowBusy;

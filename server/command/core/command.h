@@ -13,6 +13,7 @@
 
 #include "base/shard/slots.h"
 #include "resp/reply_writer.h"
+#include "server/command/args/arg_doc.h"
 #include "server/command/core/key_events.h"
 #include "server/command/core/key_spec.h"
 #include "storage/data/databases.h"
@@ -194,17 +195,6 @@ enum CommandFlag : CommandFlags {
   // In @fast, for the command of a module (modules.h). Otherwise that is in neither @fast nor
   // @slow.
   kFastCategory = CommandFlags{1} << 49,
-};
-
-// How an argument is described by COMMAND DOCS (as redis-cli's hints use it).
-struct ArgDoc {
-  const char* name;
-  const char* type;  // "key", "string", "integer", "double", "unix-time", "pure-token", "oneof",
-                     // "block", "pattern"
-  const char* token = nullptr;  // e.g. "EX"
-  uint32_t flags = 0;           // kOptional | kMultiple
-  std::span<const ArgDoc> children = {};
-  enum : uint32_t { kOptional = 1, kMultiple = 2, kMultipleToken = 4 };
 };
 
 // What a command does with scripts and libraries. These commands have no handlers on the keyspace:

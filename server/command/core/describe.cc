@@ -164,11 +164,11 @@ void reply_arguments(resp::ReplyWriter& reply, std::span<const ArgDoc> arguments
   for (const ArgDoc& argument : arguments) {
     PairList pairs(reply.protocol());
     pairs.text("name", argument.name);
-    pairs.text("type", argument.type);
-    const std::string_view type = argument.type;
+    pairs.text("type", arg_type_name(argument.type));
+    const ArgType type = argument.type;
     // Both patterns of SORT name keys of the second key spec.
-    const bool names_keys = type == "pattern" && key_spec_count > 1;
-    if (type == "key" || names_keys) {
+    const bool names_keys = type == ArgType::kPattern && key_spec_count > 1;
+    if (type == ArgType::kKey || names_keys) {
       const size_t range =
           std::min(names_keys ? 1 : keys_seen, std::max<size_t>(key_spec_count, 1) - 1);
       pairs.begin_pair("key_spec_index").integer(static_cast<int64_t>(range));

@@ -6,16 +6,12 @@
 
 namespace raftkv::server {
 
-inline constexpr ArgDoc kKeyArgument[] = {{.name = "key", .type = "key"}};
-inline constexpr ArgDoc kKeysArgument[] = {
-    {.name = "key", .type = "key", .flags = ArgDoc::kMultiple}};
-inline constexpr ArgDoc kKeyValueArguments[] = {{.name = "key", .type = "key"},
-                                                {.name = "value", .type = "string"}};
+inline constexpr ArgDoc kKeyArgument[] = {arg::key("key")};
+inline constexpr ArgDoc kKeysArgument[] = {arg::key("key").multiple()};
+inline constexpr ArgDoc kKeyValueArguments[] = {arg::key("key"), arg::string("value")};
 // Of FLUSHALL, FLUSHDB, SCRIPT FLUSH and FUNCTION FLUSH.
-inline constexpr ArgDoc kFlushModes[] = {{.name = "async", .type = "pure-token", .token = "ASYNC"},
-                                         {.name = "sync", .type = "pure-token", .token = "SYNC"}};
-inline constexpr ArgDoc kFlushArguments[] = {
-    {.name = "async", .type = "oneof", .flags = ArgDoc::kOptional, .children = kFlushModes}};
+inline constexpr ArgDoc kFlushModes[] = {arg::token("async", "ASYNC"), arg::token("sync", "SYNC")};
+inline constexpr ArgDoc kFlushArguments[] = {arg::one_of("async", kFlushModes).optional()};
 
 constexpr CommandSpec help_subcommand(const char* group, const char* since,
                                       CommandFlags flags = 0) {

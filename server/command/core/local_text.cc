@@ -13,18 +13,18 @@ namespace raftkv::server {
 
 void append_arguments(std::string& out, std::span<const ArgDoc> arguments) {
   for (const ArgDoc& argument : arguments) {
-    const std::string_view type = argument.type;
+    const ArgType type = argument.type;
     std::string text = argument.token ? argument.token : "";
-    if (type == "oneof" || type == "block") {
+    if (type == ArgType::kOneOf || type == ArgType::kBlock) {
       std::string choices;
       for (const ArgDoc& child : argument.children) {
         std::string one;
         append_arguments(one, {&child, 1});
-        if (!choices.empty()) choices += type == "oneof" ? "|" : " ";
+        if (!choices.empty()) choices += type == ArgType::kOneOf ? "|" : " ";
         choices += one.substr(1);
       }
       text += (text.empty() ? "" : " ") + choices;
-    } else if (type != "pure-token") {
+    } else if (type != ArgType::kPureToken) {
       text += (text.empty() ? "<" : " <") + std::string(argument.name) + ">";
     }
     if (argument.flags & ArgDoc::kMultiple) text += " [...]";

@@ -12,45 +12,32 @@ namespace {
 
 constexpr KeySpec kObjectKey = key_at(2, kKeyRo);
 
-constexpr ArgDoc kConditions[] = {{.name = "nx", .type = "pure-token", .token = "NX"},
-                                  {.name = "xx", .type = "pure-token", .token = "XX"},
-                                  {.name = "gt", .type = "pure-token", .token = "GT"},
-                                  {.name = "lt", .type = "pure-token", .token = "LT"}};
-constexpr ArgDoc kCondition = {
-    .name = "condition", .type = "oneof", .flags = ArgDoc::kOptional, .children = kConditions};
-constexpr ArgDoc kExpireArguments[] = {
-    {.name = "key", .type = "key"}, {.name = "seconds", .type = "integer"}, kCondition};
-constexpr ArgDoc kPexpireArguments[] = {
-    {.name = "key", .type = "key"}, {.name = "milliseconds", .type = "integer"}, kCondition};
-constexpr ArgDoc kExpireatArguments[] = {
-    {.name = "key", .type = "key"}, {.name = "unix-time-seconds", .type = "unix-time"}, kCondition};
-constexpr ArgDoc kPexpireatArguments[] = {{.name = "key", .type = "key"},
-                                          {.name = "unix-time-milliseconds", .type = "unix-time"},
+constexpr ArgDoc kConditions[] = {arg::token("nx", "NX"), arg::token("xx", "XX"),
+                                  arg::token("gt", "GT"), arg::token("lt", "LT")};
+constexpr ArgDoc kCondition = arg::one_of("condition", kConditions).optional();
+constexpr ArgDoc kExpireArguments[] = {arg::key("key"), arg::integer("seconds"), kCondition};
+constexpr ArgDoc kPexpireArguments[] = {arg::key("key"), arg::integer("milliseconds"), kCondition};
+constexpr ArgDoc kExpireatArguments[] = {arg::key("key"), arg::unix_time("unix-time-seconds"),
+                                         kCondition};
+constexpr ArgDoc kPexpireatArguments[] = {arg::key("key"), arg::unix_time("unix-time-milliseconds"),
                                           kCondition};
 
-constexpr ArgDoc kRenameArguments[] = {{.name = "key", .type = "key"},
-                                       {.name = "newkey", .type = "key"}};
-constexpr ArgDoc kCopyArguments[] = {
-    {.name = "source", .type = "key"},
-    {.name = "destination", .type = "key"},
-    {.name = "destination-db", .type = "integer", .token = "DB", .flags = ArgDoc::kOptional},
-    {.name = "replace", .type = "pure-token", .token = "REPLACE", .flags = ArgDoc::kOptional}};
+constexpr ArgDoc kRenameArguments[] = {arg::key("key"), arg::key("newkey")};
+constexpr ArgDoc kCopyArguments[] = {arg::key("source"), arg::key("destination"),
+                                     arg::integer("destination-db", "DB").optional(),
+                                     arg::token("replace", "REPLACE").optional()};
 
-constexpr ArgDoc kMoveArguments[] = {
-    {.name = "key", .type = "key"},
-    {.name = "db", .type = "integer"},
-    {.name = "replace", .type = "pure-token", .token = "REPLACE", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kSwapdbArguments[] = {{.name = "index1", .type = "integer"},
-                                       {.name = "index2", .type = "integer"}};
+constexpr ArgDoc kMoveArguments[] = {arg::key("key"), arg::integer("db"),
+                                     arg::token("replace", "REPLACE").optional()};
+constexpr ArgDoc kSwapdbArguments[] = {arg::integer("index1"), arg::integer("index2")};
 
-constexpr ArgDoc kRestoreArguments[] = {
-    {.name = "key", .type = "key"},
-    {.name = "ttl", .type = "integer"},
-    {.name = "serialized-value", .type = "string"},
-    {.name = "replace", .type = "pure-token", .token = "REPLACE", .flags = ArgDoc::kOptional},
-    {.name = "absttl", .type = "pure-token", .token = "ABSTTL", .flags = ArgDoc::kOptional},
-    {.name = "seconds", .type = "integer", .token = "IDLETIME", .flags = ArgDoc::kOptional},
-    {.name = "frequency", .type = "integer", .token = "FREQ", .flags = ArgDoc::kOptional}};
+constexpr ArgDoc kRestoreArguments[] = {arg::key("key"),
+                                        arg::integer("ttl"),
+                                        arg::string("serialized-value"),
+                                        arg::token("replace", "REPLACE").optional(),
+                                        arg::token("absttl", "ABSTTL").optional(),
+                                        arg::integer("seconds", "IDLETIME").optional(),
+                                        arg::integer("frequency", "FREQ").optional()};
 
 constexpr uint32_t kMigratedKeyAccess = kKeyRw | kKeyAccess | kKeyDelete;
 constexpr KeySpecs kMigratedKeys = {
@@ -60,36 +47,24 @@ constexpr KeySpecs kMigratedKeys = {
      .keyword = "KEYS",
      .last = -1,
      .find = generic::first_migrated_key}};
-constexpr ArgDoc kKeyOrEmpty[] = {{.name = "key", .type = "key"},
-                                  {.name = "empty-string", .type = "pure-token", .token = ""}};
-constexpr ArgDoc kUserAndPassword[] = {{.name = "username", .type = "string"},
-                                       {.name = "password", .type = "string"}};
-constexpr ArgDoc kCredentials[] = {
-    {.name = "auth", .type = "string", .token = "AUTH"},
-    {.name = "auth2", .type = "block", .token = "AUTH2", .children = kUserAndPassword}};
-constexpr ArgDoc kMigrateArguments[] = {
-    {.name = "host", .type = "string"},
-    {.name = "port", .type = "integer"},
-    {.name = "key-selector", .type = "oneof", .children = kKeyOrEmpty},
-    {.name = "destination-db", .type = "integer"},
-    {.name = "timeout", .type = "integer"},
-    {.name = "copy", .type = "pure-token", .token = "COPY", .flags = ArgDoc::kOptional},
-    {.name = "replace", .type = "pure-token", .token = "REPLACE", .flags = ArgDoc::kOptional},
-    {.name = "authentication",
-     .type = "oneof",
-     .flags = ArgDoc::kOptional,
-     .children = kCredentials},
-    {.name = "keys",
-     .type = "key",
-     .token = "KEYS",
-     .flags = ArgDoc::kOptional | ArgDoc::kMultiple}};
+constexpr ArgDoc kKeyOrEmpty[] = {arg::key("key"), arg::token("empty-string", "")};
+constexpr ArgDoc kUserAndPassword[] = {arg::string("username"), arg::string("password")};
+constexpr ArgDoc kCredentials[] = {arg::string("auth", "AUTH"),
+                                   arg::block("auth2", kUserAndPassword, "AUTH2")};
+constexpr ArgDoc kMigrateArguments[] = {arg::string("host"),
+                                        arg::integer("port"),
+                                        arg::one_of("key-selector", kKeyOrEmpty),
+                                        arg::integer("destination-db"),
+                                        arg::integer("timeout"),
+                                        arg::token("copy", "COPY").optional(),
+                                        arg::token("replace", "REPLACE").optional(),
+                                        arg::one_of("authentication", kCredentials).optional(),
+                                        arg::key("keys", "KEYS").optional().multiple()};
 
-constexpr ArgDoc kKeysArguments[] = {{.name = "pattern", .type = "pattern"}};
+constexpr ArgDoc kKeysArguments[] = {arg::pattern("pattern")};
 constexpr ArgDoc kScanArguments[] = {
-    {.name = "cursor", .type = "integer"},
-    {.name = "pattern", .type = "pattern", .token = "MATCH", .flags = ArgDoc::kOptional},
-    {.name = "count", .type = "integer", .token = "COUNT", .flags = ArgDoc::kOptional},
-    {.name = "type", .type = "string", .token = "TYPE", .flags = ArgDoc::kOptional}};
+    arg::integer("cursor"), arg::pattern("pattern", "MATCH").optional(),
+    arg::integer("count", "COUNT").optional(), arg::string("type", "TYPE").optional()};
 
 constexpr CommandSpec kObjectCommands[] = {
     {.name = "encoding",

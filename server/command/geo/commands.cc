@@ -10,94 +10,62 @@ namespace {
 
 constexpr uint32_t kOptional = ArgDoc::kOptional;
 
-constexpr ArgDoc kKey = {.name = "key", .type = "key"};
-constexpr ArgDoc kMember = {.name = "member", .type = "string"};
-constexpr ArgDoc kLongitude = {.name = "longitude", .type = "double"};
-constexpr ArgDoc kLatitude = {.name = "latitude", .type = "double"};
+constexpr ArgDoc kKey = arg::key("key");
+constexpr ArgDoc kMember = arg::string("member");
+constexpr ArgDoc kLongitude = arg::real("longitude");
+constexpr ArgDoc kLatitude = arg::real("latitude");
 
-constexpr ArgDoc kUnits[] = {{.name = "m", .type = "pure-token", .token = "M"},
-                             {.name = "km", .type = "pure-token", .token = "KM"},
-                             {.name = "ft", .type = "pure-token", .token = "FT"},
-                             {.name = "mi", .type = "pure-token", .token = "MI"}};
-constexpr ArgDoc kUnit = {.name = "unit", .type = "oneof", .children = kUnits};
+constexpr ArgDoc kUnits[] = {arg::token("m", "M"), arg::token("km", "KM"), arg::token("ft", "FT"),
+                             arg::token("mi", "MI")};
+constexpr ArgDoc kUnit = arg::one_of("unit", kUnits);
 
-constexpr ArgDoc kNxOrXx[] = {{.name = "nx", .type = "pure-token", .token = "NX"},
-                              {.name = "xx", .type = "pure-token", .token = "XX"}};
+constexpr ArgDoc kNxOrXx[] = {arg::token("nx", "NX"), arg::token("xx", "XX")};
 constexpr ArgDoc kGeoMember[] = {kLongitude, kLatitude, kMember};
 constexpr ArgDoc kGeoaddArguments[] = {
-    kKey,
-    {.name = "condition", .type = "oneof", .flags = kOptional, .children = kNxOrXx},
-    {.name = "change", .type = "pure-token", .token = "CH", .flags = kOptional},
-    {.name = "longitude_latitude_member",
-     .type = "block",
-     .flags = ArgDoc::kMultiple,
-     .children = kGeoMember}};
-constexpr ArgDoc kGeodistArguments[] = {
-    kKey,
-    {.name = "member1", .type = "string"},
-    {.name = "member2", .type = "string"},
-    {.name = "unit", .type = "oneof", .flags = kOptional, .children = kUnits}};
-constexpr ArgDoc kMembersArguments[] = {
-    kKey, {.name = "member", .type = "string", .flags = ArgDoc::kMultiple}};
+    kKey, arg::one_of("condition", kNxOrXx).optional(), arg::token("change", "CH").optional(),
+    arg::block("longitude_latitude_member", kGeoMember).multiple()};
+constexpr ArgDoc kGeodistArguments[] = {kKey, arg::string("member1"), arg::string("member2"),
+                                        arg::one_of("unit", kUnits).optional()};
+constexpr ArgDoc kMembersArguments[] = {kKey, arg::string("member").multiple()};
 
 // Arguments that the searches have in common.
-constexpr ArgDoc kAscOrDesc[] = {{.name = "asc", .type = "pure-token", .token = "ASC"},
-                                 {.name = "desc", .type = "pure-token", .token = "DESC"}};
-constexpr ArgDoc kOrder = {
-    .name = "order", .type = "oneof", .flags = kOptional, .children = kAscOrDesc};
-constexpr ArgDoc kCountWords[] = {
-    {.name = "count", .type = "integer", .token = "COUNT"},
-    {.name = "any", .type = "pure-token", .token = "ANY", .flags = kOptional}};
-constexpr ArgDoc kCount = {
-    .name = "count", .type = "block", .flags = kOptional, .children = kCountWords};
-constexpr ArgDoc kWithCoord = {
-    .name = "withcoord", .type = "pure-token", .token = "WITHCOORD", .flags = kOptional};
-constexpr ArgDoc kWithDist = {
-    .name = "withdist", .type = "pure-token", .token = "WITHDIST", .flags = kOptional};
-constexpr ArgDoc kWithHash = {
-    .name = "withhash", .type = "pure-token", .token = "WITHHASH", .flags = kOptional};
+constexpr ArgDoc kAscOrDesc[] = {arg::token("asc", "ASC"), arg::token("desc", "DESC")};
+constexpr ArgDoc kOrder = arg::one_of("order", kAscOrDesc).optional();
+constexpr ArgDoc kCountWords[] = {arg::integer("count", "COUNT"),
+                                  arg::token("any", "ANY").optional()};
+constexpr ArgDoc kCount = arg::block("count", kCountWords).optional();
+constexpr ArgDoc kWithCoord = arg::token("withcoord", "WITHCOORD").optional();
+constexpr ArgDoc kWithDist = arg::token("withdist", "WITHDIST").optional();
+constexpr ArgDoc kWithHash = arg::token("withhash", "WITHHASH").optional();
 
 constexpr ArgDoc kLongitudeLatitude[] = {kLongitude, kLatitude};
-constexpr ArgDoc kFromWords[] = {{.name = "member", .type = "string", .token = "FROMMEMBER"},
-                                 {.name = "longitude_latitude",
-                                  .type = "block",
-                                  .token = "FROMLONLAT",
-                                  .children = kLongitudeLatitude}};
-constexpr ArgDoc kFrom = {.name = "from", .type = "oneof", .children = kFromWords};
-constexpr ArgDoc kCircle[] = {{.name = "radius", .type = "double", .token = "BYRADIUS"}, kUnit};
-constexpr ArgDoc kBox[] = {{.name = "width", .type = "double", .token = "BYBOX"},
-                           {.name = "height", .type = "double"},
-                           kUnit};
-constexpr ArgDoc kByWords[] = {{.name = "circle", .type = "block", .children = kCircle},
-                               {.name = "box", .type = "block", .children = kBox}};
-constexpr ArgDoc kAroundCenter[] = {kFrom, {.name = "by", .type = "oneof", .children = kByWords}};
-constexpr ArgDoc kVertex = {.name = "vertex", .type = "block", .children = kLongitudeLatitude};
-constexpr ArgDoc kPolygon[] = {{.name = "num-vertices", .type = "integer", .token = "BYPOLYGON"},
-                               kVertex,
-                               kVertex,
-                               {.name = "vertex",
-                                .type = "block",
-                                .flags = ArgDoc::kMultiple,
-                                .children = kLongitudeLatitude}};
-constexpr ArgDoc kAreaForms[] = {
-    {.name = "around-center", .type = "block", .children = kAroundCenter},
-    {.name = "polygon", .type = "block", .children = kPolygon}};
-constexpr ArgDoc kArea = {.name = "area", .type = "oneof", .children = kAreaForms};
+constexpr ArgDoc kFromWords[] = {
+    arg::string("member", "FROMMEMBER"),
+    arg::block("longitude_latitude", kLongitudeLatitude, "FROMLONLAT")};
+constexpr ArgDoc kFrom = arg::one_of("from", kFromWords);
+constexpr ArgDoc kCircle[] = {arg::real("radius", "BYRADIUS"), kUnit};
+constexpr ArgDoc kBox[] = {arg::real("width", "BYBOX"), arg::real("height"), kUnit};
+constexpr ArgDoc kByWords[] = {arg::block("circle", kCircle), arg::block("box", kBox)};
+constexpr ArgDoc kAroundCenter[] = {kFrom, arg::one_of("by", kByWords)};
+constexpr ArgDoc kVertex = arg::block("vertex", kLongitudeLatitude);
+constexpr ArgDoc kPolygon[] = {arg::integer("num-vertices", "BYPOLYGON"), kVertex, kVertex,
+                               arg::block("vertex", kLongitudeLatitude).multiple()};
+constexpr ArgDoc kAreaForms[] = {arg::block("around-center", kAroundCenter),
+                                 arg::block("polygon", kPolygon)};
+constexpr ArgDoc kArea = arg::one_of("area", kAreaForms);
 
 constexpr ArgDoc kGeosearchArguments[] = {kKey,       kArea,     kOrder,   kCount,
                                           kWithCoord, kWithDist, kWithHash};
-constexpr ArgDoc kGeosearchstoreArguments[] = {
-    {.name = "destination", .type = "key"},
-    {.name = "source", .type = "key"},
-    kArea,
-    kOrder,
-    kCount,
-    {.name = "storedist", .type = "pure-token", .token = "STOREDIST", .flags = kOptional}};
+constexpr ArgDoc kGeosearchstoreArguments[] = {arg::key("destination"),
+                                               arg::key("source"),
+                                               kArea,
+                                               kOrder,
+                                               kCount,
+                                               arg::token("storedist", "STOREDIST").optional()};
 
-constexpr ArgDoc kRadius = {.name = "radius", .type = "double"};
-constexpr ArgDoc kStore = {.name = "key", .type = "key", .token = "STORE", .flags = kOptional};
-constexpr ArgDoc kStoreDist = {
-    .name = "key", .type = "key", .token = "STOREDIST", .flags = kOptional};
+constexpr ArgDoc kRadius = arg::real("radius");
+constexpr ArgDoc kStore = arg::key("key", "STORE").optional();
+constexpr ArgDoc kStoreDist = arg::key("key", "STOREDIST").optional();
 constexpr ArgDoc kGeoradiusArguments[] = {kKey,   kLongitude, kLatitude, kRadius,
                                           kUnit,  kWithCoord, kWithDist, kWithHash,
                                           kCount, kOrder,     kStore,    kStoreDist};

@@ -10,73 +10,51 @@ namespace {
 constexpr KeySpec kMetadataReadKey = one_key(kKeyRo);
 constexpr KeySpec kIncrementedKey = one_key(kKeyRw | kKeyAccess | kKeyUpdate);
 
-constexpr ArgDoc kField = {.name = "field", .type = "string"};
-constexpr ArgDoc kFields = {.name = "field", .type = "string", .flags = ArgDoc::kMultiple};
-constexpr ArgDoc kValue = {.name = "value", .type = "string"};
+constexpr ArgDoc kField = arg::string("field");
+constexpr ArgDoc kFields = arg::string("field").multiple();
+constexpr ArgDoc kValue = arg::string("value");
 constexpr ArgDoc kKey = kKeyArgument[0];
 
 constexpr ArgDoc kFieldArguments[] = {kKey, kField};
 constexpr ArgDoc kFieldsArguments[] = {kKey, kFields};
 constexpr ArgDoc kFieldValueArguments[] = {kKey, kField, kValue};
 constexpr ArgDoc kPair[] = {kField, kValue};
-constexpr ArgDoc kPairsArguments[] = {
-    kKey, {.name = "field_value", .type = "block", .flags = ArgDoc::kMultiple, .children = kPair}};
-constexpr ArgDoc kNumfieldsAndFields[] = {{.name = "numfields", .type = "integer"}, kFields};
-constexpr ArgDoc kFieldList = {
-    .name = "fields", .type = "block", .token = "FIELDS", .children = kNumfieldsAndFields};
+constexpr ArgDoc kPairsArguments[] = {kKey, arg::block("field_value", kPair).multiple()};
+constexpr ArgDoc kNumfieldsAndFields[] = {arg::integer("numfields"), kFields};
+constexpr ArgDoc kFieldList = arg::block("fields", kNumfieldsAndFields, "FIELDS");
 constexpr ArgDoc kFieldListArguments[] = {kKey, kFieldList};
-constexpr ArgDoc kTtlConditions[] = {{.name = "nx", .type = "pure-token", .token = "NX"},
-                                     {.name = "xx", .type = "pure-token", .token = "XX"},
-                                     {.name = "gt", .type = "pure-token", .token = "GT"},
-                                     {.name = "lt", .type = "pure-token", .token = "LT"}};
-constexpr ArgDoc kTtlCondition = {
-    .name = "condition", .type = "oneof", .flags = ArgDoc::kOptional, .children = kTtlConditions};
-constexpr ArgDoc kSecondsArguments[] = {
-    kKey, {.name = "seconds", .type = "integer"}, kTtlCondition, kFieldList};
-constexpr ArgDoc kMillisecondsArguments[] = {
-    kKey, {.name = "milliseconds", .type = "integer"}, kTtlCondition, kFieldList};
-constexpr ArgDoc kUnixSecondsArguments[] = {
-    kKey, {.name = "unix-time-seconds", .type = "unix-time"}, kTtlCondition, kFieldList};
-constexpr ArgDoc kUnixMillisecondsArguments[] = {
-    kKey, {.name = "unix-time-milliseconds", .type = "unix-time"}, kTtlCondition, kFieldList};
-constexpr ArgDoc kEx = {.name = "seconds", .type = "integer", .token = "EX"};
-constexpr ArgDoc kPx = {.name = "milliseconds", .type = "integer", .token = "PX"};
-constexpr ArgDoc kExat = {.name = "unix-time-seconds", .type = "unix-time", .token = "EXAT"};
-constexpr ArgDoc kPxat = {.name = "unix-time-milliseconds", .type = "unix-time", .token = "PXAT"};
-constexpr ArgDoc kGetTtls[] = {
-    kEx, kPx, kExat, kPxat, {.name = "persist", .type = "pure-token", .token = "PERSIST"}};
-constexpr ArgDoc kGetExArguments[] = {
-    kKey,
-    {.name = "expiration", .type = "oneof", .flags = ArgDoc::kOptional, .children = kGetTtls},
-    kFieldList};
-constexpr ArgDoc kSetTtls[] = {
-    kEx, kPx, kExat, kPxat, {.name = "keepttl", .type = "pure-token", .token = "KEEPTTL"}};
-constexpr ArgDoc kSetConditions[] = {{.name = "fnx", .type = "pure-token", .token = "FNX"},
-                                     {.name = "fxx", .type = "pure-token", .token = "FXX"}};
-constexpr ArgDoc kNumfieldsAndPairs[] = {
-    kNumfieldsAndFields[0],
-    {.name = "data", .type = "block", .flags = ArgDoc::kMultiple, .children = kPair}};
-constexpr ArgDoc kSetExArguments[] = {
-    kKey,
-    {.name = "condition", .type = "oneof", .flags = ArgDoc::kOptional, .children = kSetConditions},
-    {.name = "expiration", .type = "oneof", .flags = ArgDoc::kOptional, .children = kSetTtls},
-    {.name = "fields", .type = "block", .token = "FIELDS", .children = kNumfieldsAndPairs}};
-constexpr ArgDoc kIncrementArguments[] = {kKey, kField, {.name = "increment", .type = "integer"}};
-constexpr ArgDoc kFloatArguments[] = {kKey, kField, {.name = "increment", .type = "double"}};
-constexpr ArgDoc kDrawOptions[] = {{.name = "count", .type = "integer"},
-                                   {.name = "withvalues",
-                                    .type = "pure-token",
-                                    .token = "WITHVALUES",
-                                    .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kDrawArguments[] = {
-    kKey,
-    {.name = "options", .type = "block", .flags = ArgDoc::kOptional, .children = kDrawOptions}};
+constexpr ArgDoc kTtlConditions[] = {arg::token("nx", "NX"), arg::token("xx", "XX"),
+                                     arg::token("gt", "GT"), arg::token("lt", "LT")};
+constexpr ArgDoc kTtlCondition = arg::one_of("condition", kTtlConditions).optional();
+constexpr ArgDoc kSecondsArguments[] = {kKey, arg::integer("seconds"), kTtlCondition, kFieldList};
+constexpr ArgDoc kMillisecondsArguments[] = {kKey, arg::integer("milliseconds"), kTtlCondition,
+                                             kFieldList};
+constexpr ArgDoc kUnixSecondsArguments[] = {kKey, arg::unix_time("unix-time-seconds"),
+                                            kTtlCondition, kFieldList};
+constexpr ArgDoc kUnixMillisecondsArguments[] = {kKey, arg::unix_time("unix-time-milliseconds"),
+                                                 kTtlCondition, kFieldList};
+constexpr ArgDoc kEx = arg::integer("seconds", "EX");
+constexpr ArgDoc kPx = arg::integer("milliseconds", "PX");
+constexpr ArgDoc kExat = arg::unix_time("unix-time-seconds", "EXAT");
+constexpr ArgDoc kPxat = arg::unix_time("unix-time-milliseconds", "PXAT");
+constexpr ArgDoc kGetTtls[] = {kEx, kPx, kExat, kPxat, arg::token("persist", "PERSIST")};
+constexpr ArgDoc kGetExArguments[] = {kKey, arg::one_of("expiration", kGetTtls).optional(),
+                                      kFieldList};
+constexpr ArgDoc kSetTtls[] = {kEx, kPx, kExat, kPxat, arg::token("keepttl", "KEEPTTL")};
+constexpr ArgDoc kSetConditions[] = {arg::token("fnx", "FNX"), arg::token("fxx", "FXX")};
+constexpr ArgDoc kNumfieldsAndPairs[] = {kNumfieldsAndFields[0],
+                                         arg::block("data", kPair).multiple()};
+constexpr ArgDoc kSetExArguments[] = {kKey, arg::one_of("condition", kSetConditions).optional(),
+                                      arg::one_of("expiration", kSetTtls).optional(),
+                                      arg::block("fields", kNumfieldsAndPairs, "FIELDS")};
+constexpr ArgDoc kIncrementArguments[] = {kKey, kField, arg::integer("increment")};
+constexpr ArgDoc kFloatArguments[] = {kKey, kField, arg::real("increment")};
+constexpr ArgDoc kDrawOptions[] = {arg::integer("count"),
+                                   arg::token("withvalues", "WITHVALUES").optional()};
+constexpr ArgDoc kDrawArguments[] = {kKey, arg::block("options", kDrawOptions).optional()};
 constexpr ArgDoc kScanArguments[] = {
-    kKey,
-    {.name = "cursor", .type = "integer"},
-    {.name = "pattern", .type = "pattern", .token = "MATCH", .flags = ArgDoc::kOptional},
-    {.name = "count", .type = "integer", .token = "COUNT", .flags = ArgDoc::kOptional},
-    {.name = "novalues", .type = "pure-token", .token = "NOVALUES", .flags = ArgDoc::kOptional}};
+    kKey, arg::integer("cursor"), arg::pattern("pattern", "MATCH").optional(),
+    arg::integer("count", "COUNT").optional(), arg::token("novalues", "NOVALUES").optional()};
 
 }  // namespace
 

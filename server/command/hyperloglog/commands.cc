@@ -7,14 +7,10 @@
 namespace raftkv::server::hyperloglog {
 namespace {
 
-constexpr ArgDoc kPfaddArguments[] = {
-    {.name = "key", .type = "key"},
-    {.name = "element", .type = "string", .flags = ArgDoc::kOptional | ArgDoc::kMultiple}};
-constexpr ArgDoc kPfmergeArguments[] = {
-    {.name = "destkey", .type = "key"},
-    {.name = "sourcekey", .type = "key", .flags = ArgDoc::kMultiple}};
-constexpr ArgDoc kPfdebugArguments[] = {{.name = "subcommand", .type = "string"},
-                                        {.name = "key", .type = "key"}};
+constexpr ArgDoc kPfaddArguments[] = {arg::key("key"),
+                                      arg::string("element").optional().multiple()};
+constexpr ArgDoc kPfmergeArguments[] = {arg::key("destkey"), arg::key("sourcekey").multiple()};
+constexpr ArgDoc kPfdebugArguments[] = {arg::string("subcommand"), arg::key("key")};
 
 }  // namespace
 

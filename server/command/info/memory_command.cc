@@ -143,9 +143,7 @@ void purge(LocalContext& context) {
   context.reply.ok();
 }
 
-constexpr ArgDoc kUsageArguments[] = {
-    {.name = "key", .type = "key"},
-    {.name = "count", .type = "integer", .token = "SAMPLES", .flags = ArgDoc::kOptional}};
+constexpr ArgDoc kUsageArguments[] = {arg::key("key"), arg::integer("count", "SAMPLES").optional()};
 
 }  // namespace
 

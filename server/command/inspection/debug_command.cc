@@ -166,9 +166,7 @@ void help(LocalContext& context) {
   }
 }
 
-constexpr ArgDoc kArguments[] = {
-    {.name = "subcommand", .type = "string"},
-    {.name = "argument", .type = "string", .flags = ArgDoc::kOptional}};
+constexpr ArgDoc kArguments[] = {arg::string("subcommand"), arg::string("argument").optional()};
 
 }  // namespace
 

@@ -16,25 +16,14 @@ void load_module(LocalContext& context) {
       "ERR modules cannot be loaded or unloaded; the modules shown by MODULE LIST are built in");
 }
 
-constexpr ArgDoc kLoadArguments[] = {
-    {.name = "path", .type = "string"},
-    {.name = "arg", .type = "string", .flags = ArgDoc::kOptional | ArgDoc::kMultiple}};
-constexpr ArgDoc kConfigPair[] = {{.name = "name", .type = "string"},
-                                  {.name = "value", .type = "string"}};
-constexpr ArgDoc kOneArgument[] = {{.name = "arg", .type = "string"}};
+constexpr ArgDoc kLoadArguments[] = {arg::string("path"), arg::string("arg").optional().multiple()};
+constexpr ArgDoc kConfigPair[] = {arg::string("name"), arg::string("value")};
+constexpr ArgDoc kOneArgument[] = {arg::string("arg")};
 constexpr ArgDoc kLoadexArguments[] = {
-    {.name = "path", .type = "string"},
-    {.name = "configs",
-     .type = "block",
-     .token = "CONFIG",
-     .flags = ArgDoc::kOptional | ArgDoc::kMultiple | ArgDoc::kMultipleToken,
-     .children = kConfigPair},
-    {.name = "args",
-     .type = "block",
-     .token = "ARGS",
-     .flags = ArgDoc::kOptional | ArgDoc::kMultiple,
-     .children = kOneArgument}};
-constexpr ArgDoc kUnloadArguments[] = {{.name = "name", .type = "string"}};
+    arg::string("path"),
+    arg::block("configs", kConfigPair, "CONFIG").optional().multiple().multiple_token(),
+    arg::block("args", kOneArgument, "ARGS").optional().multiple()};
+constexpr ArgDoc kUnloadArguments[] = {arg::string("name")};
 
 CommandSpec unsupported_module_spec(const char* name, int arity, const char* since,
                                     std::span<const ArgDoc> arguments) {

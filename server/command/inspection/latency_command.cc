@@ -117,11 +117,9 @@ void histogram(LocalContext& context) {
   }
 }
 
-constexpr ArgDoc kEventArguments[] = {{.name = "event", .type = "string"}};
-constexpr ArgDoc kLatencyResetArguments[] = {
-    {.name = "event", .type = "string", .flags = ArgDoc::kOptional | ArgDoc::kMultiple}};
-constexpr ArgDoc kCommandsArguments[] = {
-    {.name = "COMMAND", .type = "string", .flags = ArgDoc::kOptional | ArgDoc::kMultiple}};
+constexpr ArgDoc kEventArguments[] = {arg::string("event")};
+constexpr ArgDoc kLatencyResetArguments[] = {arg::string("event").optional().multiple()};
+constexpr ArgDoc kCommandsArguments[] = {arg::string("COMMAND").optional().multiple()};
 
 constexpr CommandFlags kLatencyFlags = kAdmin | kNoScript | kLoading | kStale;
 constexpr char kAllNodesTips[] =

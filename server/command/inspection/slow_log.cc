@@ -54,8 +54,7 @@ void slowlog_reset(LocalContext& context) {
   context.reply.ok();
 }
 
-constexpr ArgDoc kCountArguments[] = {
-    {.name = "count", .type = "integer", .flags = ArgDoc::kOptional}};
+constexpr ArgDoc kCountArguments[] = {arg::integer("count").optional()};
 
 constexpr CommandFlags kSlowlogFlags = kAdmin | kLoading | kStale;
 constexpr char kSlowlogRemark[] =

@@ -9,56 +9,41 @@
 namespace raftkv::server::json {
 namespace {
 
-constexpr ArgDoc kKey = {.name = "key", .type = "key"};
-constexpr ArgDoc kPath = {.name = "path", .type = "string"};
-constexpr ArgDoc kOptionalPath = {.name = "path", .type = "string", .flags = ArgDoc::kOptional};
-constexpr ArgDoc kValue = {.name = "value", .type = "string"};
-constexpr ArgDoc kValues = {.name = "value", .type = "string", .flags = ArgDoc::kMultiple};
-constexpr ArgDoc kStart = {.name = "start", .type = "integer"};
+constexpr ArgDoc kKey = arg::key("key");
+constexpr ArgDoc kPath = arg::string("path");
+constexpr ArgDoc kOptionalPath = arg::string("path").optional();
+constexpr ArgDoc kValue = arg::string("value");
+constexpr ArgDoc kValues = arg::string("value").multiple();
+constexpr ArgDoc kStart = arg::integer("start");
 constexpr ArgDoc option(const char* name, const char* token) {
-  return {.name = name, .type = "string", .token = token, .flags = ArgDoc::kOptional};
+  return arg::string(name, token).optional();
 }
 
 constexpr ArgDoc kKeyPath[] = {kKey, kPath};
 constexpr ArgDoc kKeyOptionalPath[] = {kKey, kOptionalPath};
 constexpr ArgDoc kKeyPathValue[] = {kKey, kPath, kValue};
-constexpr ArgDoc kConditions[] = {{.name = "nx", .type = "pure-token", .token = "NX"},
-                                  {.name = "xx", .type = "pure-token", .token = "XX"}};
-constexpr ArgDoc kSetArguments[] = {
-    kKey,
-    kPath,
-    kValue,
-    {.name = "condition", .type = "oneof", .flags = ArgDoc::kOptional, .children = kConditions}};
-constexpr ArgDoc kMsetArguments[] = {
-    {.name = "triplet", .type = "block", .flags = ArgDoc::kMultiple, .children = kKeyPathValue}};
-constexpr ArgDoc kGetArguments[] = {
-    kKey,
-    option("indent", "INDENT"),
-    option("newline", "NEWLINE"),
-    option("space", "SPACE"),
-    option("format", "FORMAT"),
-    {.name = "path", .type = "string", .flags = ArgDoc::kOptional | ArgDoc::kMultiple}};
-constexpr ArgDoc kMgetArguments[] = {{.name = "key", .type = "key", .flags = ArgDoc::kMultiple},
-                                     kPath};
-constexpr ArgDoc kNumberArguments[] = {kKey, kPath, {.name = "value", .type = "double"}};
+constexpr ArgDoc kConditions[] = {arg::token("nx", "NX"), arg::token("xx", "XX")};
+constexpr ArgDoc kSetArguments[] = {kKey, kPath, kValue,
+                                    arg::one_of("condition", kConditions).optional()};
+constexpr ArgDoc kMsetArguments[] = {arg::block("triplet", kKeyPathValue).multiple()};
+constexpr ArgDoc kGetArguments[] = {kKey,
+                                    option("indent", "INDENT"),
+                                    option("newline", "NEWLINE"),
+                                    option("space", "SPACE"),
+                                    option("format", "FORMAT"),
+                                    arg::string("path").optional().multiple()};
+constexpr ArgDoc kMgetArguments[] = {arg::key("key").multiple(), kPath};
+constexpr ArgDoc kNumberArguments[] = {kKey, kPath, arg::real("value")};
 constexpr ArgDoc kStrappendArguments[] = {kKey, kOptionalPath, kValue};
 constexpr ArgDoc kArrappendArguments[] = {kKey, kPath, kValues};
-constexpr ArgDoc kRange[] = {kStart,
-                             {.name = "stop", .type = "integer", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kArrindexArguments[] = {
-    kKey,
-    kPath,
-    kValue,
-    {.name = "range", .type = "block", .flags = ArgDoc::kOptional, .children = kRange}};
-constexpr ArgDoc kArrinsertArguments[] = {
-    kKey, kPath, {.name = "index", .type = "integer"}, kValues};
-constexpr ArgDoc kPathIndex[] = {kPath,
-                                 {.name = "index", .type = "integer", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kArrpopArguments[] = {
-    kKey,
-    option("format", "FORMAT"),
-    {.name = "path-index", .type = "block", .flags = ArgDoc::kOptional, .children = kPathIndex}};
-constexpr ArgDoc kArrtrimArguments[] = {kKey, kPath, kStart, {.name = "stop", .type = "integer"}};
+constexpr ArgDoc kRange[] = {kStart, arg::integer("stop").optional()};
+constexpr ArgDoc kArrindexArguments[] = {kKey, kPath, kValue,
+                                         arg::block("range", kRange).optional()};
+constexpr ArgDoc kArrinsertArguments[] = {kKey, kPath, arg::integer("index"), kValues};
+constexpr ArgDoc kPathIndex[] = {kPath, arg::integer("index").optional()};
+constexpr ArgDoc kArrpopArguments[] = {kKey, option("format", "FORMAT"),
+                                       arg::block("path-index", kPathIndex).optional()};
+constexpr ArgDoc kArrtrimArguments[] = {kKey, kPath, kStart, arg::integer("stop")};
 
 // Each command with a path needs kKeyAccess, even a write or one that returns only a size: whether
 // a filter matches gives the content away.

@@ -7,73 +7,45 @@
 namespace raftkv::server::list {
 namespace {
 
-constexpr ArgDoc kLpushArguments[] = {
-    {.name = "key", .type = "key"},
-    {.name = "element", .type = "string", .flags = ArgDoc::kMultiple}};
-constexpr ArgDoc kLpopArguments[] = {
-    {.name = "key", .type = "key"},
-    {.name = "count", .type = "integer", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kLmpopWhereArguments[] = {
-    {.name = "left", .type = "pure-token", .token = "LEFT"},
-    {.name = "right", .type = "pure-token", .token = "RIGHT"}};
-constexpr ArgDoc kLmpopArguments[] = {
-    {.name = "numkeys", .type = "integer"},
-    {.name = "key", .type = "key", .flags = ArgDoc::kMultiple},
-    {.name = "where", .type = "oneof", .children = kLmpopWhereArguments},
-    {.name = "count", .type = "integer", .token = "COUNT", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kLmoveArguments[] = {
-    {.name = "source", .type = "key"},
-    {.name = "destination", .type = "key"},
-    {.name = "wherefrom", .type = "oneof", .children = kLmpopWhereArguments},
-    {.name = "whereto", .type = "oneof", .children = kLmpopWhereArguments}};
-constexpr ArgDoc kRpoplpushArguments[] = {{.name = "source", .type = "key"},
-                                          {.name = "destination", .type = "key"}};
-constexpr ArgDoc kLindexArguments[] = {{.name = "key", .type = "key"},
-                                       {.name = "index", .type = "integer"}};
-constexpr ArgDoc kLrangeArguments[] = {{.name = "key", .type = "key"},
-                                       {.name = "start", .type = "integer"},
-                                       {.name = "stop", .type = "integer"}};
+constexpr ArgDoc kLpushArguments[] = {arg::key("key"), arg::string("element").multiple()};
+constexpr ArgDoc kLpopArguments[] = {arg::key("key"), arg::integer("count").optional()};
+constexpr ArgDoc kLmpopWhereArguments[] = {arg::token("left", "LEFT"),
+                                           arg::token("right", "RIGHT")};
+constexpr ArgDoc kLmpopArguments[] = {arg::integer("numkeys"), arg::key("key").multiple(),
+                                      arg::one_of("where", kLmpopWhereArguments),
+                                      arg::integer("count", "COUNT").optional()};
+constexpr ArgDoc kLmoveArguments[] = {arg::key("source"), arg::key("destination"),
+                                      arg::one_of("wherefrom", kLmpopWhereArguments),
+                                      arg::one_of("whereto", kLmpopWhereArguments)};
+constexpr ArgDoc kRpoplpushArguments[] = {arg::key("source"), arg::key("destination")};
+constexpr ArgDoc kLindexArguments[] = {arg::key("key"), arg::integer("index")};
+constexpr ArgDoc kLrangeArguments[] = {arg::key("key"), arg::integer("start"),
+                                       arg::integer("stop")};
 constexpr ArgDoc kLposArguments[] = {
-    {.name = "key", .type = "key"},
-    {.name = "element", .type = "string"},
-    {.name = "rank", .type = "integer", .token = "RANK", .flags = ArgDoc::kOptional},
-    {.name = "num-matches", .type = "integer", .token = "COUNT", .flags = ArgDoc::kOptional},
-    {.name = "len", .type = "integer", .token = "MAXLEN", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kLinsertWhereArguments[] = {
-    {.name = "before", .type = "pure-token", .token = "BEFORE"},
-    {.name = "after", .type = "pure-token", .token = "AFTER"}};
-constexpr ArgDoc kLinsertArguments[] = {
-    {.name = "key", .type = "key"},
-    {.name = "where", .type = "oneof", .children = kLinsertWhereArguments},
-    {.name = "pivot", .type = "string"},
-    {.name = "element", .type = "string"}};
-constexpr ArgDoc kLsetArguments[] = {{.name = "key", .type = "key"},
-                                     {.name = "index", .type = "integer"},
-                                     {.name = "element", .type = "string"}};
-constexpr ArgDoc kLremArguments[] = {{.name = "key", .type = "key"},
-                                     {.name = "count", .type = "integer"},
-                                     {.name = "element", .type = "string"}};
+    arg::key("key"), arg::string("element"), arg::integer("rank", "RANK").optional(),
+    arg::integer("num-matches", "COUNT").optional(), arg::integer("len", "MAXLEN").optional()};
+constexpr ArgDoc kLinsertWhereArguments[] = {arg::token("before", "BEFORE"),
+                                             arg::token("after", "AFTER")};
+constexpr ArgDoc kLinsertArguments[] = {arg::key("key"),
+                                        arg::one_of("where", kLinsertWhereArguments),
+                                        arg::string("pivot"), arg::string("element")};
+constexpr ArgDoc kLsetArguments[] = {arg::key("key"), arg::integer("index"),
+                                     arg::string("element")};
+constexpr ArgDoc kLremArguments[] = {arg::key("key"), arg::integer("count"),
+                                     arg::string("element")};
 
-constexpr ArgDoc kBlpopArguments[] = {{.name = "key", .type = "key", .flags = ArgDoc::kMultiple},
-                                      {.name = "timeout", .type = "double"}};
-constexpr ArgDoc kBlmoveWherefromArguments[] = {
-    {.name = "left", .type = "pure-token", .token = "LEFT"},
-    {.name = "right", .type = "pure-token", .token = "RIGHT"}};
-constexpr ArgDoc kBlmoveArguments[] = {
-    {.name = "source", .type = "key"},
-    {.name = "destination", .type = "key"},
-    {.name = "wherefrom", .type = "oneof", .children = kBlmoveWherefromArguments},
-    {.name = "whereto", .type = "oneof", .children = kBlmoveWherefromArguments},
-    {.name = "timeout", .type = "double"}};
-constexpr ArgDoc kBrpoplpushArguments[] = {{.name = "source", .type = "key"},
-                                           {.name = "destination", .type = "key"},
-                                           {.name = "timeout", .type = "double"}};
+constexpr ArgDoc kBlpopArguments[] = {arg::key("key").multiple(), arg::real("timeout")};
+constexpr ArgDoc kBlmoveWherefromArguments[] = {arg::token("left", "LEFT"),
+                                                arg::token("right", "RIGHT")};
+constexpr ArgDoc kBlmoveArguments[] = {arg::key("source"), arg::key("destination"),
+                                       arg::one_of("wherefrom", kBlmoveWherefromArguments),
+                                       arg::one_of("whereto", kBlmoveWherefromArguments),
+                                       arg::real("timeout")};
+constexpr ArgDoc kBrpoplpushArguments[] = {arg::key("source"), arg::key("destination"),
+                                           arg::real("timeout")};
 constexpr ArgDoc kBlmpopArguments[] = {
-    {.name = "timeout", .type = "double"},
-    {.name = "numkeys", .type = "integer"},
-    {.name = "key", .type = "key", .flags = ArgDoc::kMultiple},
-    {.name = "where", .type = "oneof", .children = kBlmoveWherefromArguments},
-    {.name = "count", .type = "integer", .token = "COUNT", .flags = ArgDoc::kOptional}};
+    arg::real("timeout"), arg::integer("numkeys"), arg::key("key").multiple(),
+    arg::one_of("where", kBlmoveWherefromArguments), arg::integer("count", "COUNT").optional()};
 
 }  // namespace
 

@@ -9,24 +9,16 @@
 namespace raftkv::server::pubsub {
 namespace {
 
-constexpr ArgDoc kPattern[] = {{.name = "pattern", .type = "pattern"}};
-constexpr ArgDoc kPatterns[] = {
-    {.name = "pattern", .type = "block", .flags = ArgDoc::kMultiple, .children = kPattern}};
-constexpr ArgDoc kOptionalPattern[] = {
-    {.name = "pattern", .type = "pattern", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kOptionalPatterns[] = {
-    {.name = "pattern", .type = "pattern", .flags = ArgDoc::kOptional | ArgDoc::kMultiple}};
-constexpr ArgDoc kChannels[] = {{.name = "channel", .type = "string", .flags = ArgDoc::kMultiple}};
-constexpr ArgDoc kOptionalChannels[] = {
-    {.name = "channel", .type = "string", .flags = ArgDoc::kOptional | ArgDoc::kMultiple}};
-constexpr ArgDoc kShardChannels[] = {
-    {.name = "shardchannel", .type = "string", .flags = ArgDoc::kMultiple}};
-constexpr ArgDoc kOptionalShardChannels[] = {
-    {.name = "shardchannel", .type = "string", .flags = ArgDoc::kOptional | ArgDoc::kMultiple}};
-constexpr ArgDoc kPublishArguments[] = {{.name = "channel", .type = "string"},
-                                        {.name = "message", .type = "string"}};
-constexpr ArgDoc kSpublishArguments[] = {{.name = "shardchannel", .type = "string"},
-                                         {.name = "message", .type = "string"}};
+constexpr ArgDoc kPattern[] = {arg::pattern("pattern")};
+constexpr ArgDoc kPatterns[] = {arg::block("pattern", kPattern).multiple()};
+constexpr ArgDoc kOptionalPattern[] = {arg::pattern("pattern").optional()};
+constexpr ArgDoc kOptionalPatterns[] = {arg::pattern("pattern").optional().multiple()};
+constexpr ArgDoc kChannels[] = {arg::string("channel").multiple()};
+constexpr ArgDoc kOptionalChannels[] = {arg::string("channel").optional().multiple()};
+constexpr ArgDoc kShardChannels[] = {arg::string("shardchannel").multiple()};
+constexpr ArgDoc kOptionalShardChannels[] = {arg::string("shardchannel").optional().multiple()};
+constexpr ArgDoc kPublishArguments[] = {arg::string("channel"), arg::string("message")};
+constexpr ArgDoc kSpublishArguments[] = {arg::string("shardchannel"), arg::string("message")};
 
 constexpr CommandFlags kPubsubBaseFlags = kPubsub | kLoading | kStale;
 constexpr CommandFlags kSubscriptionFlags = kPubsubBaseFlags | kNoScript | kAllowSubscribed;

@@ -8,30 +8,21 @@
 namespace raftkv::server {
 namespace {
 
-constexpr ArgDoc kEvalArguments[] = {
-    {.name = "script", .type = "string"},
-    {.name = "numkeys", .type = "integer"},
-    {.name = "key", .type = "key", .flags = ArgDoc::kOptional | ArgDoc::kMultiple},
-    {.name = "arg", .type = "string", .flags = ArgDoc::kOptional | ArgDoc::kMultiple}};
-constexpr ArgDoc kEvalShaArguments[] = {
-    {.name = "sha1", .type = "string"},
-    {.name = "numkeys", .type = "integer"},
-    {.name = "key", .type = "key", .flags = ArgDoc::kOptional | ArgDoc::kMultiple},
-    {.name = "arg", .type = "string", .flags = ArgDoc::kOptional | ArgDoc::kMultiple}};
-constexpr ArgDoc kFcallArguments[] = {
-    {.name = "function", .type = "string"},
-    {.name = "numkeys", .type = "integer"},
-    {.name = "key", .type = "key", .flags = ArgDoc::kOptional | ArgDoc::kMultiple},
-    {.name = "arg", .type = "string", .flags = ArgDoc::kOptional | ArgDoc::kMultiple}};
-constexpr ArgDoc kSha1Arguments[] = {
-    {.name = "sha1", .type = "string", .flags = ArgDoc::kMultiple}};
-constexpr ArgDoc kShowArguments[] = {{.name = "sha1", .type = "string"}};
-constexpr ArgDoc kScriptArguments[] = {{.name = "script", .type = "string"}};
-constexpr ArgDoc kDebuggerModes[] = {{.name = "yes", .type = "pure-token", .token = "YES"},
-                                     {.name = "sync", .type = "pure-token", .token = "SYNC"},
-                                     {.name = "no", .type = "pure-token", .token = "NO"}};
-constexpr ArgDoc kDebuggerArguments[] = {
-    {.name = "mode", .type = "oneof", .children = kDebuggerModes}};
+constexpr ArgDoc kEvalArguments[] = {arg::string("script"), arg::integer("numkeys"),
+                                     arg::key("key").optional().multiple(),
+                                     arg::string("arg").optional().multiple()};
+constexpr ArgDoc kEvalShaArguments[] = {arg::string("sha1"), arg::integer("numkeys"),
+                                        arg::key("key").optional().multiple(),
+                                        arg::string("arg").optional().multiple()};
+constexpr ArgDoc kFcallArguments[] = {arg::string("function"), arg::integer("numkeys"),
+                                      arg::key("key").optional().multiple(),
+                                      arg::string("arg").optional().multiple()};
+constexpr ArgDoc kSha1Arguments[] = {arg::string("sha1").multiple()};
+constexpr ArgDoc kShowArguments[] = {arg::string("sha1")};
+constexpr ArgDoc kScriptArguments[] = {arg::string("script")};
+constexpr ArgDoc kDebuggerModes[] = {arg::token("yes", "YES"), arg::token("sync", "SYNC"),
+                                     arg::token("no", "NO")};
+constexpr ArgDoc kDebuggerArguments[] = {arg::one_of("mode", kDebuggerModes)};
 
 constexpr CommandFlags kScriptCallFlags = kNoScript | kStale | kSkipMonitor | kNoMandatoryKeys |
                                           kMovableKeys | kStateMachine | kRunsScript;

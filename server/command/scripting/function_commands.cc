@@ -7,23 +7,16 @@
 namespace raftkv::server {
 namespace {
 
-constexpr ArgDoc kDeleteArguments[] = {{.name = "library-name", .type = "string"}};
+constexpr ArgDoc kDeleteArguments[] = {arg::string("library-name")};
 constexpr ArgDoc kFunctionListArguments[] = {
-    {.name = "library-name-pattern",
-     .type = "string",
-     .token = "LIBRARYNAME",
-     .flags = ArgDoc::kOptional},
-    {.name = "withcode", .type = "pure-token", .token = "WITHCODE", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kFunctionLoadArguments[] = {
-    {.name = "replace", .type = "pure-token", .token = "REPLACE", .flags = ArgDoc::kOptional},
-    {.name = "function-code", .type = "string"}};
-constexpr ArgDoc kRestorePolicies[] = {
-    {.name = "flush", .type = "pure-token", .token = "FLUSH"},
-    {.name = "append", .type = "pure-token", .token = "APPEND"},
-    {.name = "replace", .type = "pure-token", .token = "REPLACE"}};
-constexpr ArgDoc kFunctionRestoreArguments[] = {
-    {.name = "serialized-value", .type = "string"},
-    {.name = "policy", .type = "oneof", .flags = ArgDoc::kOptional, .children = kRestorePolicies}};
+    arg::string("library-name-pattern", "LIBRARYNAME").optional(),
+    arg::token("withcode", "WITHCODE").optional()};
+constexpr ArgDoc kFunctionLoadArguments[] = {arg::token("replace", "REPLACE").optional(),
+                                             arg::string("function-code")};
+constexpr ArgDoc kRestorePolicies[] = {arg::token("flush", "FLUSH"), arg::token("append", "APPEND"),
+                                       arg::token("replace", "REPLACE")};
+constexpr ArgDoc kFunctionRestoreArguments[] = {arg::string("serialized-value"),
+                                                arg::one_of("policy", kRestorePolicies).optional()};
 
 constexpr CommandFlags kFunctionReadFlags = kNoScript | kStateMachine;
 constexpr CommandFlags kFunctionWriteFlags = kWrite | kNoScript | kStateMachine;

@@ -7,31 +7,18 @@
 namespace raftkv::server::set {
 namespace {
 
-constexpr ArgDoc kSaddArguments[] = {
-    {.name = "key", .type = "key"},
-    {.name = "member", .type = "string", .flags = ArgDoc::kMultiple}};
-constexpr ArgDoc kSmoveArguments[] = {{.name = "source", .type = "key"},
-                                      {.name = "destination", .type = "key"},
-                                      {.name = "member", .type = "string"}};
-constexpr ArgDoc kSpopArguments[] = {
-    {.name = "key", .type = "key"},
-    {.name = "count", .type = "integer", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kSismemberArguments[] = {
-    {.name = "key", .type = "key"},
-    {.name = "member", .type = "string"},
-    {.name = "xx", .type = "pure-token", .token = "XX", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kSscanArguments[] = {
-    {.name = "key", .type = "key"},
-    {.name = "cursor", .type = "integer"},
-    {.name = "pattern", .type = "pattern", .token = "MATCH", .flags = ArgDoc::kOptional},
-    {.name = "count", .type = "integer", .token = "COUNT", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kSinterstoreArguments[] = {
-    {.name = "destination", .type = "key"},
-    {.name = "key", .type = "key", .flags = ArgDoc::kMultiple}};
-constexpr ArgDoc kSintercardArguments[] = {
-    {.name = "numkeys", .type = "integer"},
-    {.name = "key", .type = "key", .flags = ArgDoc::kMultiple},
-    {.name = "limit", .type = "integer", .token = "LIMIT", .flags = ArgDoc::kOptional}};
+constexpr ArgDoc kSaddArguments[] = {arg::key("key"), arg::string("member").multiple()};
+constexpr ArgDoc kSmoveArguments[] = {arg::key("source"), arg::key("destination"),
+                                      arg::string("member")};
+constexpr ArgDoc kSpopArguments[] = {arg::key("key"), arg::integer("count").optional()};
+constexpr ArgDoc kSismemberArguments[] = {arg::key("key"), arg::string("member"),
+                                          arg::token("xx", "XX").optional()};
+constexpr ArgDoc kSscanArguments[] = {arg::key("key"), arg::integer("cursor"),
+                                      arg::pattern("pattern", "MATCH").optional(),
+                                      arg::integer("count", "COUNT").optional()};
+constexpr ArgDoc kSinterstoreArguments[] = {arg::key("destination"), arg::key("key").multiple()};
+constexpr ArgDoc kSintercardArguments[] = {arg::integer("numkeys"), arg::key("key").multiple(),
+                                           arg::integer("limit", "LIMIT").optional()};
 
 }  // namespace
 

@@ -10,27 +10,15 @@ namespace {
 
 constexpr uint32_t kOptional = ArgDoc::kOptional;
 
-constexpr ArgDoc kKey = {.name = "key", .type = "key"};
-constexpr ArgDoc kBy = {.name = "pattern", .type = "pattern", .token = "BY", .flags = kOptional};
-constexpr ArgDoc kOffsetCount[] = {{.name = "offset", .type = "integer"},
-                                   {.name = "count", .type = "integer"}};
-constexpr ArgDoc kLimit = {.name = "offset_count",
-                           .type = "block",
-                           .token = "LIMIT",
-                           .flags = kOptional,
-                           .children = kOffsetCount};
-constexpr ArgDoc kGet = {.name = "pattern",
-                         .type = "pattern",
-                         .token = "GET",
-                         .flags = kOptional | ArgDoc::kMultiple | ArgDoc::kMultipleToken};
-constexpr ArgDoc kAscOrDesc[] = {{.name = "asc", .type = "pure-token", .token = "ASC"},
-                                 {.name = "desc", .type = "pure-token", .token = "DESC"}};
-constexpr ArgDoc kOrder = {
-    .name = "order", .type = "oneof", .flags = kOptional, .children = kAscOrDesc};
-constexpr ArgDoc kAlpha = {
-    .name = "sorting", .type = "pure-token", .token = "ALPHA", .flags = kOptional};
-constexpr ArgDoc kStore = {
-    .name = "destination", .type = "key", .token = "STORE", .flags = kOptional};
+constexpr ArgDoc kKey = arg::key("key");
+constexpr ArgDoc kBy = arg::pattern("pattern", "BY").optional();
+constexpr ArgDoc kOffsetCount[] = {arg::integer("offset"), arg::integer("count")};
+constexpr ArgDoc kLimit = arg::block("offset_count", kOffsetCount, "LIMIT").optional();
+constexpr ArgDoc kGet = arg::pattern("pattern", "GET").optional().multiple().multiple_token();
+constexpr ArgDoc kAscOrDesc[] = {arg::token("asc", "ASC"), arg::token("desc", "DESC")};
+constexpr ArgDoc kOrder = arg::one_of("order", kAscOrDesc).optional();
+constexpr ArgDoc kAlpha = arg::token("sorting", "ALPHA").optional();
+constexpr ArgDoc kStore = arg::key("destination", "STORE").optional();
 
 constexpr ArgDoc kSortArguments[] = {kKey, kBy, kLimit, kGet, kOrder, kAlpha, kStore};
 constexpr ArgDoc kSortRoArguments[] = {kKey, kBy, kLimit, kGet, kOrder, kAlpha};

@@ -7,218 +7,107 @@
 namespace raftkv::server::sorted_set {
 namespace {
 
-constexpr ArgDoc kZaddConditionArguments[] = {{.name = "nx", .type = "pure-token", .token = "NX"},
-                                              {.name = "xx", .type = "pure-token", .token = "XX"}};
-constexpr ArgDoc kZaddComparisonArguments[] = {{.name = "gt", .type = "pure-token", .token = "GT"},
-                                               {.name = "lt", .type = "pure-token", .token = "LT"}};
-constexpr ArgDoc kZaddScoreMemberArguments[] = {{.name = "score", .type = "double"},
-                                                {.name = "member", .type = "string"}};
+constexpr ArgDoc kZaddConditionArguments[] = {arg::token("nx", "NX"), arg::token("xx", "XX")};
+constexpr ArgDoc kZaddComparisonArguments[] = {arg::token("gt", "GT"), arg::token("lt", "LT")};
+constexpr ArgDoc kZaddScoreMemberArguments[] = {arg::real("score"), arg::string("member")};
 constexpr ArgDoc kZaddArguments[] = {
-    {.name = "key", .type = "key"},
-    {.name = "condition",
-     .type = "oneof",
-     .flags = ArgDoc::kOptional,
-     .children = kZaddConditionArguments},
-    {.name = "comparison",
-     .type = "oneof",
-     .flags = ArgDoc::kOptional,
-     .children = kZaddComparisonArguments},
-    {.name = "change", .type = "pure-token", .token = "CH", .flags = ArgDoc::kOptional},
-    {.name = "increment", .type = "pure-token", .token = "INCR", .flags = ArgDoc::kOptional},
-    {.name = "score_member",
-     .type = "block",
-     .flags = ArgDoc::kMultiple,
-     .children = kZaddScoreMemberArguments}};
-constexpr ArgDoc kZincrbyArguments[] = {{.name = "key", .type = "key"},
-                                        {.name = "increment", .type = "integer"},
-                                        {.name = "member", .type = "string"}};
-constexpr ArgDoc kZremArguments[] = {
-    {.name = "key", .type = "key"},
-    {.name = "member", .type = "string", .flags = ArgDoc::kMultiple}};
-constexpr ArgDoc kZscoreArguments[] = {{.name = "key", .type = "key"},
-                                       {.name = "member", .type = "string"}};
-constexpr ArgDoc kZrangeSortbyArguments[] = {
-    {.name = "byscore", .type = "pure-token", .token = "BYSCORE"},
-    {.name = "bylex", .type = "pure-token", .token = "BYLEX"}};
-constexpr ArgDoc kZrangeOffsetCountArguments[] = {{.name = "offset", .type = "integer"},
-                                                  {.name = "count", .type = "integer"}};
-constexpr ArgDoc kNullIfAbsent = {
-    .name = "xx", .type = "pure-token", .token = "XX", .flags = ArgDoc::kOptional};
+    arg::key("key"),
+    arg::one_of("condition", kZaddConditionArguments).optional(),
+    arg::one_of("comparison", kZaddComparisonArguments).optional(),
+    arg::token("change", "CH").optional(),
+    arg::token("increment", "INCR").optional(),
+    arg::block("score_member", kZaddScoreMemberArguments).multiple()};
+constexpr ArgDoc kZincrbyArguments[] = {arg::key("key"), arg::integer("increment"),
+                                        arg::string("member")};
+constexpr ArgDoc kZremArguments[] = {arg::key("key"), arg::string("member").multiple()};
+constexpr ArgDoc kZscoreArguments[] = {arg::key("key"), arg::string("member")};
+constexpr ArgDoc kZrangeSortbyArguments[] = {arg::token("byscore", "BYSCORE"),
+                                             arg::token("bylex", "BYLEX")};
+constexpr ArgDoc kZrangeOffsetCountArguments[] = {arg::integer("offset"), arg::integer("count")};
+constexpr ArgDoc kNullIfAbsent = arg::token("xx", "XX").optional();
 constexpr ArgDoc kZrangeArguments[] = {
-    {.name = "key", .type = "key"},
-    {.name = "start", .type = "string"},
-    {.name = "stop", .type = "string"},
-    {.name = "sortby",
-     .type = "oneof",
-     .flags = ArgDoc::kOptional,
-     .children = kZrangeSortbyArguments},
-    {.name = "rev", .type = "pure-token", .token = "REV", .flags = ArgDoc::kOptional},
-    {.name = "offset_count",
-     .type = "block",
-     .token = "LIMIT",
-     .flags = ArgDoc::kOptional,
-     .children = kZrangeOffsetCountArguments},
-    {.name = "withscores", .type = "pure-token", .token = "WITHSCORES", .flags = ArgDoc::kOptional},
+    arg::key("key"),
+    arg::string("start"),
+    arg::string("stop"),
+    arg::one_of("sortby", kZrangeSortbyArguments).optional(),
+    arg::token("rev", "REV").optional(),
+    arg::block("offset_count", kZrangeOffsetCountArguments, "LIMIT").optional(),
+    arg::token("withscores", "WITHSCORES").optional(),
     kNullIfAbsent};
 constexpr ArgDoc kZrangestoreArguments[] = {
-    {.name = "dst", .type = "key"},
-    {.name = "src", .type = "key"},
-    {.name = "min", .type = "string"},
-    {.name = "max", .type = "string"},
-    {.name = "sortby",
-     .type = "oneof",
-     .flags = ArgDoc::kOptional,
-     .children = kZrangeSortbyArguments},
-    {.name = "rev", .type = "pure-token", .token = "REV", .flags = ArgDoc::kOptional},
-    {.name = "offset_count",
-     .type = "block",
-     .token = "LIMIT",
-     .flags = ArgDoc::kOptional,
-     .children = kZrangeOffsetCountArguments}};
+    arg::key("dst"),
+    arg::key("src"),
+    arg::string("min"),
+    arg::string("max"),
+    arg::one_of("sortby", kZrangeSortbyArguments).optional(),
+    arg::token("rev", "REV").optional(),
+    arg::block("offset_count", kZrangeOffsetCountArguments, "LIMIT").optional()};
 constexpr ArgDoc kZrevrangeArguments[] = {
-    {.name = "key", .type = "key"},
-    {.name = "start", .type = "integer"},
-    {.name = "stop", .type = "integer"},
-    {.name = "withscores", .type = "pure-token", .token = "WITHSCORES", .flags = ArgDoc::kOptional},
-    kNullIfAbsent};
+    arg::key("key"), arg::integer("start"), arg::integer("stop"),
+    arg::token("withscores", "WITHSCORES").optional(), kNullIfAbsent};
 constexpr ArgDoc kZrangebyscoreArguments[] = {
-    {.name = "key", .type = "key"},
-    {.name = "min", .type = "double"},
-    {.name = "max", .type = "double"},
-    {.name = "withscores", .type = "pure-token", .token = "WITHSCORES", .flags = ArgDoc::kOptional},
-    {.name = "offset_count",
-     .type = "block",
-     .token = "LIMIT",
-     .flags = ArgDoc::kOptional,
-     .children = kZrangeOffsetCountArguments},
+    arg::key("key"),
+    arg::real("min"),
+    arg::real("max"),
+    arg::token("withscores", "WITHSCORES").optional(),
+    arg::block("offset_count", kZrangeOffsetCountArguments, "LIMIT").optional(),
     kNullIfAbsent};
 constexpr ArgDoc kZrevrangebyscoreArguments[] = {
-    {.name = "key", .type = "key"},
-    {.name = "max", .type = "double"},
-    {.name = "min", .type = "double"},
-    {.name = "withscores", .type = "pure-token", .token = "WITHSCORES", .flags = ArgDoc::kOptional},
-    {.name = "offset_count",
-     .type = "block",
-     .token = "LIMIT",
-     .flags = ArgDoc::kOptional,
-     .children = kZrangeOffsetCountArguments},
+    arg::key("key"),
+    arg::real("max"),
+    arg::real("min"),
+    arg::token("withscores", "WITHSCORES").optional(),
+    arg::block("offset_count", kZrangeOffsetCountArguments, "LIMIT").optional(),
     kNullIfAbsent};
-constexpr ArgDoc kZrangebylexArguments[] = {{.name = "key", .type = "key"},
-                                            {.name = "min", .type = "string"},
-                                            {.name = "max", .type = "string"},
-                                            {.name = "offset_count",
-                                             .type = "block",
-                                             .token = "LIMIT",
-                                             .flags = ArgDoc::kOptional,
-                                             .children = kZrangeOffsetCountArguments},
-                                            kNullIfAbsent};
-constexpr ArgDoc kZrevrangebylexArguments[] = {{.name = "key", .type = "key"},
-                                               {.name = "max", .type = "string"},
-                                               {.name = "min", .type = "string"},
-                                               {.name = "offset_count",
-                                                .type = "block",
-                                                .token = "LIMIT",
-                                                .flags = ArgDoc::kOptional,
-                                                .children = kZrangeOffsetCountArguments},
-                                               kNullIfAbsent};
-constexpr ArgDoc kZcountArguments[] = {{.name = "key", .type = "key"},
-                                       {.name = "min", .type = "double"},
-                                       {.name = "max", .type = "double"}};
-constexpr ArgDoc kZlexcountArguments[] = {{.name = "key", .type = "key"},
-                                          {.name = "min", .type = "string"},
-                                          {.name = "max", .type = "string"}};
-constexpr ArgDoc kZremrangebyrankArguments[] = {{.name = "key", .type = "key"},
-                                                {.name = "start", .type = "integer"},
-                                                {.name = "stop", .type = "integer"}};
-constexpr ArgDoc kZpopminArguments[] = {
-    {.name = "key", .type = "key"},
-    {.name = "count", .type = "integer", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kZmpopWhereArguments[] = {{.name = "min", .type = "pure-token", .token = "MIN"},
-                                           {.name = "max", .type = "pure-token", .token = "MAX"}};
-constexpr ArgDoc kZmpopArguments[] = {
-    {.name = "numkeys", .type = "integer"},
-    {.name = "key", .type = "key", .flags = ArgDoc::kMultiple},
-    {.name = "where", .type = "oneof", .children = kZmpopWhereArguments},
-    {.name = "count", .type = "integer", .token = "COUNT", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kZrandmemberOptionsArguments[] = {{.name = "count", .type = "integer"},
-                                                   {.name = "withscores",
-                                                    .type = "pure-token",
-                                                    .token = "WITHSCORES",
-                                                    .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kZrandmemberArguments[] = {{.name = "key", .type = "key"},
-                                            {.name = "options",
-                                             .type = "block",
-                                             .flags = ArgDoc::kOptional,
-                                             .children = kZrandmemberOptionsArguments}};
+constexpr ArgDoc kZrangebylexArguments[] = {
+    arg::key("key"), arg::string("min"), arg::string("max"),
+    arg::block("offset_count", kZrangeOffsetCountArguments, "LIMIT").optional(), kNullIfAbsent};
+constexpr ArgDoc kZrevrangebylexArguments[] = {
+    arg::key("key"), arg::string("max"), arg::string("min"),
+    arg::block("offset_count", kZrangeOffsetCountArguments, "LIMIT").optional(), kNullIfAbsent};
+constexpr ArgDoc kZcountArguments[] = {arg::key("key"), arg::real("min"), arg::real("max")};
+constexpr ArgDoc kZlexcountArguments[] = {arg::key("key"), arg::string("min"), arg::string("max")};
+constexpr ArgDoc kZremrangebyrankArguments[] = {arg::key("key"), arg::integer("start"),
+                                                arg::integer("stop")};
+constexpr ArgDoc kZpopminArguments[] = {arg::key("key"), arg::integer("count").optional()};
+constexpr ArgDoc kZmpopWhereArguments[] = {arg::token("min", "MIN"), arg::token("max", "MAX")};
+constexpr ArgDoc kZmpopArguments[] = {arg::integer("numkeys"), arg::key("key").multiple(),
+                                      arg::one_of("where", kZmpopWhereArguments),
+                                      arg::integer("count", "COUNT").optional()};
+constexpr ArgDoc kZrandmemberOptionsArguments[] = {
+    arg::integer("count"), arg::token("withscores", "WITHSCORES").optional()};
+constexpr ArgDoc kZrandmemberArguments[] = {
+    arg::key("key"), arg::block("options", kZrandmemberOptionsArguments).optional()};
 constexpr ArgDoc kZscanArguments[] = {
-    {.name = "key", .type = "key"},
-    {.name = "cursor", .type = "integer"},
-    {.name = "pattern", .type = "pattern", .token = "MATCH", .flags = ArgDoc::kOptional},
-    {.name = "count", .type = "integer", .token = "COUNT", .flags = ArgDoc::kOptional},
-    {.name = "noscores", .type = "pure-token", .token = "NOSCORES", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kZunionAggregateArguments[] = {
-    {.name = "sum", .type = "pure-token", .token = "SUM"},
-    {.name = "min", .type = "pure-token", .token = "MIN"},
-    {.name = "max", .type = "pure-token", .token = "MAX"},
-    {.name = "count", .type = "pure-token", .token = "COUNT"}};
-constexpr ArgDoc kZunionArguments[] = {{.name = "numkeys", .type = "integer"},
-                                       {.name = "key", .type = "key", .flags = ArgDoc::kMultiple},
-                                       {.name = "weight",
-                                        .type = "integer",
-                                        .token = "WEIGHTS",
-                                        .flags = ArgDoc::kOptional | ArgDoc::kMultiple},
-                                       {.name = "aggregate",
-                                        .type = "oneof",
-                                        .token = "AGGREGATE",
-                                        .flags = ArgDoc::kOptional,
-                                        .children = kZunionAggregateArguments},
-                                       {.name = "withscores",
-                                        .type = "pure-token",
-                                        .token = "WITHSCORES",
-                                        .flags = ArgDoc::kOptional}};
+    arg::key("key"), arg::integer("cursor"), arg::pattern("pattern", "MATCH").optional(),
+    arg::integer("count", "COUNT").optional(), arg::token("noscores", "NOSCORES").optional()};
+constexpr ArgDoc kZunionAggregateArguments[] = {arg::token("sum", "SUM"), arg::token("min", "MIN"),
+                                                arg::token("max", "MAX"),
+                                                arg::token("count", "COUNT")};
+constexpr ArgDoc kZunionArguments[] = {
+    arg::integer("numkeys"), arg::key("key").multiple(),
+    arg::integer("weight", "WEIGHTS").optional().multiple(),
+    arg::one_of("aggregate", kZunionAggregateArguments, "AGGREGATE").optional(),
+    arg::token("withscores", "WITHSCORES").optional()};
 constexpr ArgDoc kZunionstoreArguments[] = {
-    {.name = "destination", .type = "key"},
-    {.name = "numkeys", .type = "integer"},
-    {.name = "key", .type = "key", .flags = ArgDoc::kMultiple},
-    {.name = "weight",
-     .type = "integer",
-     .token = "WEIGHTS",
-     .flags = ArgDoc::kOptional | ArgDoc::kMultiple},
-    {.name = "aggregate",
-     .type = "oneof",
-     .token = "AGGREGATE",
-     .flags = ArgDoc::kOptional,
-     .children = kZunionAggregateArguments}};
-constexpr ArgDoc kZintercardArguments[] = {
-    {.name = "numkeys", .type = "integer"},
-    {.name = "key", .type = "key", .flags = ArgDoc::kMultiple},
-    {.name = "limit", .type = "integer", .token = "LIMIT", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kZdiffArguments[] = {{.name = "numkeys", .type = "integer"},
-                                      {.name = "key", .type = "key", .flags = ArgDoc::kMultiple},
-                                      {.name = "withscores",
-                                       .type = "pure-token",
-                                       .token = "WITHSCORES",
-                                       .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kZdiffstoreArguments[] = {
-    {.name = "destination", .type = "key"},
-    {.name = "numkeys", .type = "integer"},
-    {.name = "key", .type = "key", .flags = ArgDoc::kMultiple}};
+    arg::key("destination"), arg::integer("numkeys"), arg::key("key").multiple(),
+    arg::integer("weight", "WEIGHTS").optional().multiple(),
+    arg::one_of("aggregate", kZunionAggregateArguments, "AGGREGATE").optional()};
+constexpr ArgDoc kZintercardArguments[] = {arg::integer("numkeys"), arg::key("key").multiple(),
+                                           arg::integer("limit", "LIMIT").optional()};
+constexpr ArgDoc kZdiffArguments[] = {arg::integer("numkeys"), arg::key("key").multiple(),
+                                      arg::token("withscores", "WITHSCORES").optional()};
+constexpr ArgDoc kZdiffstoreArguments[] = {arg::key("destination"), arg::integer("numkeys"),
+                                           arg::key("key").multiple()};
 
-constexpr ArgDoc kRankArguments[] = {
-    {.name = "key", .type = "key"},
-    {.name = "member", .type = "string"},
-    {.name = "withscore", .type = "pure-token", .token = "WITHSCORE", .flags = ArgDoc::kOptional}};
+constexpr ArgDoc kRankArguments[] = {arg::key("key"), arg::string("member"),
+                                     arg::token("withscore", "WITHSCORE").optional()};
 
-constexpr ArgDoc kBzpopminArguments[] = {{.name = "key", .type = "key", .flags = ArgDoc::kMultiple},
-                                         {.name = "timeout", .type = "double"}};
-constexpr ArgDoc kBzmpopWhereArguments[] = {{.name = "min", .type = "pure-token", .token = "MIN"},
-                                            {.name = "max", .type = "pure-token", .token = "MAX"}};
+constexpr ArgDoc kBzpopminArguments[] = {arg::key("key").multiple(), arg::real("timeout")};
+constexpr ArgDoc kBzmpopWhereArguments[] = {arg::token("min", "MIN"), arg::token("max", "MAX")};
 constexpr ArgDoc kBzmpopArguments[] = {
-    {.name = "timeout", .type = "double"},
-    {.name = "numkeys", .type = "integer"},
-    {.name = "key", .type = "key", .flags = ArgDoc::kMultiple},
-    {.name = "where", .type = "oneof", .children = kBzmpopWhereArguments},
-    {.name = "count", .type = "integer", .token = "COUNT", .flags = ArgDoc::kOptional}};
+    arg::real("timeout"), arg::integer("numkeys"), arg::key("key").multiple(),
+    arg::one_of("where", kBzmpopWhereArguments), arg::integer("count", "COUNT").optional()};
 
 }  // namespace
 

@@ -17,192 +17,113 @@ size_t first_stream_index(Args args) {
   return 0;
 }
 
-constexpr ArgDoc kTrimStrategyArguments[] = {
-    {.name = "maxlen", .type = "pure-token", .token = "MAXLEN"},
-    {.name = "minid", .type = "pure-token", .token = "MINID"}};
-constexpr ArgDoc kTrimOperatorArguments[] = {
-    {.name = "equal", .type = "pure-token", .token = "="},
-    {.name = "approximately", .type = "pure-token", .token = "~"}};
-constexpr ArgDoc kTrimArguments[] = {
-    {.name = "strategy", .type = "oneof", .children = kTrimStrategyArguments},
-    {.name = "operator",
-     .type = "oneof",
-     .flags = ArgDoc::kOptional,
-     .children = kTrimOperatorArguments},
-    {.name = "threshold", .type = "string"},
-    {.name = "count", .type = "integer", .token = "LIMIT", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kReferenceWords[] = {{.name = "keepref", .type = "pure-token", .token = "KEEPREF"},
-                                      {.name = "delref", .type = "pure-token", .token = "DELREF"},
-                                      {.name = "acked", .type = "pure-token", .token = "ACKED"}};
-constexpr ArgDoc kReferences = {
-    .name = "condition", .type = "oneof", .flags = ArgDoc::kOptional, .children = kReferenceWords};
-constexpr ArgDoc kMessageArguments[] = {{.name = "pid", .type = "string"},
-                                        {.name = "iid", .type = "string"}};
-constexpr ArgDoc kIdmpArguments[] = {
-    {.name = "pid", .type = "string", .token = "IDMPAUTO"},
-    {.name = "idmp", .type = "block", .token = "IDMP", .children = kMessageArguments}};
-constexpr ArgDoc kXaddIdOrAutoArguments[] = {
-    {.name = "auto_id", .type = "pure-token", .token = "*"}, {.name = "id", .type = "string"}};
-constexpr ArgDoc kXaddFieldValueArguments[] = {{.name = "field", .type = "string"},
-                                               {.name = "value", .type = "string"}};
+constexpr ArgDoc kTrimStrategyArguments[] = {arg::token("maxlen", "MAXLEN"),
+                                             arg::token("minid", "MINID")};
+constexpr ArgDoc kTrimOperatorArguments[] = {arg::token("equal", "="),
+                                             arg::token("approximately", "~")};
+constexpr ArgDoc kTrimArguments[] = {arg::one_of("strategy", kTrimStrategyArguments),
+                                     arg::one_of("operator", kTrimOperatorArguments).optional(),
+                                     arg::string("threshold"),
+                                     arg::integer("count", "LIMIT").optional()};
+constexpr ArgDoc kReferenceWords[] = {arg::token("keepref", "KEEPREF"),
+                                      arg::token("delref", "DELREF"), arg::token("acked", "ACKED")};
+constexpr ArgDoc kReferences = arg::one_of("condition", kReferenceWords).optional();
+constexpr ArgDoc kMessageArguments[] = {arg::string("pid"), arg::string("iid")};
+constexpr ArgDoc kIdmpArguments[] = {arg::string("pid", "IDMPAUTO"),
+                                     arg::block("idmp", kMessageArguments, "IDMP")};
+constexpr ArgDoc kXaddIdOrAutoArguments[] = {arg::token("auto_id", "*"), arg::string("id")};
+constexpr ArgDoc kXaddFieldValueArguments[] = {arg::string("field"), arg::string("value")};
 constexpr ArgDoc kXaddArguments[] = {
-    {.name = "key", .type = "key"},
-    {.name = "nomkstream", .type = "pure-token", .token = "NOMKSTREAM", .flags = ArgDoc::kOptional},
+    arg::key("key"),
+    arg::token("nomkstream", "NOMKSTREAM").optional(),
     kReferences,
-    {.name = "idmp", .type = "oneof", .flags = ArgDoc::kOptional, .children = kIdmpArguments},
-    {.name = "trim", .type = "block", .flags = ArgDoc::kOptional, .children = kTrimArguments},
-    {.name = "id_or_auto", .type = "oneof", .children = kXaddIdOrAutoArguments},
-    {.name = "field_value",
-     .type = "block",
-     .flags = ArgDoc::kMultiple,
-     .children = kXaddFieldValueArguments}};
-constexpr ArgDoc kXrangeArguments[] = {
-    {.name = "key", .type = "key"},
-    {.name = "start", .type = "string"},
-    {.name = "end", .type = "string"},
-    {.name = "count", .type = "integer", .token = "COUNT", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kXrevrangeArguments[] = {
-    {.name = "key", .type = "key"},
-    {.name = "end", .type = "string"},
-    {.name = "start", .type = "string"},
-    {.name = "count", .type = "integer", .token = "COUNT", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kStreamsArguments[] = {
-    {.name = "key", .type = "key", .flags = ArgDoc::kMultiple},
-    {.name = "id", .type = "string", .flags = ArgDoc::kMultiple}};
-constexpr ArgDoc kMaxCount = {
-    .name = "maxcount", .type = "integer", .token = "MAXCOUNT", .flags = ArgDoc::kOptional};
-constexpr ArgDoc kMaxSize = {
-    .name = "maxsize", .type = "integer", .token = "MAXSIZE", .flags = ArgDoc::kOptional};
-constexpr ArgDoc kXreadArguments[] = {
-    {.name = "count", .type = "integer", .token = "COUNT", .flags = ArgDoc::kOptional},
-    kMaxCount,
-    kMaxSize,
-    {.name = "milliseconds", .type = "integer", .token = "BLOCK", .flags = ArgDoc::kOptional},
-    {.name = "streams", .type = "block", .token = "STREAMS", .children = kStreamsArguments}};
-constexpr ArgDoc kXdelArguments[] = {{.name = "key", .type = "key"},
-                                     {.name = "id", .type = "string", .flags = ArgDoc::kMultiple}};
-constexpr ArgDoc kXtrimArguments[] = {{.name = "key", .type = "key"},
-                                      {.name = "trim", .type = "block", .children = kTrimArguments},
+    arg::one_of("idmp", kIdmpArguments).optional(),
+    arg::block("trim", kTrimArguments).optional(),
+    arg::one_of("id_or_auto", kXaddIdOrAutoArguments),
+    arg::block("field_value", kXaddFieldValueArguments).multiple()};
+constexpr ArgDoc kXrangeArguments[] = {arg::key("key"), arg::string("start"), arg::string("end"),
+                                       arg::integer("count", "COUNT").optional()};
+constexpr ArgDoc kXrevrangeArguments[] = {arg::key("key"), arg::string("end"), arg::string("start"),
+                                          arg::integer("count", "COUNT").optional()};
+constexpr ArgDoc kStreamsArguments[] = {arg::key("key").multiple(), arg::string("id").multiple()};
+constexpr ArgDoc kMaxCount = arg::integer("maxcount", "MAXCOUNT").optional();
+constexpr ArgDoc kMaxSize = arg::integer("maxsize", "MAXSIZE").optional();
+constexpr ArgDoc kXreadArguments[] = {arg::integer("count", "COUNT").optional(), kMaxCount,
+                                      kMaxSize, arg::integer("milliseconds", "BLOCK").optional(),
+                                      arg::block("streams", kStreamsArguments, "STREAMS")};
+constexpr ArgDoc kXdelArguments[] = {arg::key("key"), arg::string("id").multiple()};
+constexpr ArgDoc kXtrimArguments[] = {arg::key("key"), arg::block("trim", kTrimArguments),
                                       kReferences};
-constexpr ArgDoc kCountedIds[] = {{.name = "numids", .type = "integer"},
-                                  {.name = "id", .type = "string", .flags = ArgDoc::kMultiple}};
-constexpr ArgDoc kIds = {.name = "ids", .type = "block", .token = "IDS", .children = kCountedIds};
-constexpr ArgDoc kXdelexArguments[] = {{.name = "key", .type = "key"}, kReferences, kIds};
-constexpr ArgDoc kXackdelArguments[] = {
-    {.name = "key", .type = "key"}, {.name = "group", .type = "string"}, kReferences, kIds};
-constexpr ArgDoc kXnackModes[] = {{.name = "silent", .type = "pure-token", .token = "SILENT"},
-                                  {.name = "fail", .type = "pure-token", .token = "FAIL"},
-                                  {.name = "fatal", .type = "pure-token", .token = "FATAL"}};
-constexpr ArgDoc kXnackArguments[] = {
-    {.name = "key", .type = "key"},
-    {.name = "group", .type = "string"},
-    {.name = "mode", .type = "oneof", .children = kXnackModes},
-    kIds,
-    {.name = "count", .type = "integer", .token = "RETRYCOUNT", .flags = ArgDoc::kOptional},
-    {.name = "force", .type = "pure-token", .token = "FORCE", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kXcfgsetArguments[] = {{.name = "key", .type = "key"},
-                                        {.name = "idmp-duration",
-                                         .type = "integer",
-                                         .token = "IDMP-DURATION",
-                                         .flags = ArgDoc::kOptional},
-                                        {.name = "idmp-maxsize",
-                                         .type = "integer",
-                                         .token = "IDMP-MAXSIZE",
-                                         .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kXsetidArguments[] = {{.name = "key", .type = "key"},
-                                       {.name = "last-id", .type = "string"},
-                                       {.name = "entries_added",
-                                        .type = "integer",
-                                        .token = "ENTRIESADDED",
-                                        .flags = ArgDoc::kOptional},
-                                       {.name = "max_deleted_entry_id",
-                                        .type = "string",
-                                        .token = "MAXDELETEDID",
-                                        .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kXinfoStreamFullArguments[] = {
-    {.name = "count", .type = "integer", .token = "COUNT", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kXinfoStreamArguments[] = {{.name = "key", .type = "key"},
-                                            {.name = "full",
-                                             .type = "block",
-                                             .token = "FULL",
-                                             .flags = ArgDoc::kOptional,
-                                             .children = kXinfoStreamFullArguments}};
-constexpr ArgDoc kGroupArguments[] = {{.name = "key", .type = "key"},
-                                      {.name = "groupname", .type = "string"}};
-constexpr ArgDoc kGroupConsumerArguments[] = {{.name = "key", .type = "key"},
-                                              {.name = "groupname", .type = "string"},
-                                              {.name = "consumername", .type = "string"}};
-constexpr ArgDoc kGroupIdArguments[] = {{.name = "id", .type = "string"},
-                                        {.name = "new_id", .type = "pure-token", .token = "$"}};
-constexpr ArgDoc kXgroupSetidArguments[] = {
-    {.name = "key", .type = "key"},
-    {.name = "groupname", .type = "string"},
-    {.name = "id", .type = "oneof", .children = kGroupIdArguments},
-    {.name = "entries_read",
-     .type = "integer",
-     .token = "ENTRIESREAD",
-     .flags = ArgDoc::kOptional}};
+constexpr ArgDoc kCountedIds[] = {arg::integer("numids"), arg::string("id").multiple()};
+constexpr ArgDoc kIds = arg::block("ids", kCountedIds, "IDS");
+constexpr ArgDoc kXdelexArguments[] = {arg::key("key"), kReferences, kIds};
+constexpr ArgDoc kXackdelArguments[] = {arg::key("key"), arg::string("group"), kReferences, kIds};
+constexpr ArgDoc kXnackModes[] = {arg::token("silent", "SILENT"), arg::token("fail", "FAIL"),
+                                  arg::token("fatal", "FATAL")};
+constexpr ArgDoc kXnackArguments[] = {arg::key("key"),
+                                      arg::string("group"),
+                                      arg::one_of("mode", kXnackModes),
+                                      kIds,
+                                      arg::integer("count", "RETRYCOUNT").optional(),
+                                      arg::token("force", "FORCE").optional()};
+constexpr ArgDoc kXcfgsetArguments[] = {arg::key("key"),
+                                        arg::integer("idmp-duration", "IDMP-DURATION").optional(),
+                                        arg::integer("idmp-maxsize", "IDMP-MAXSIZE").optional()};
+constexpr ArgDoc kXsetidArguments[] = {
+    arg::key("key"), arg::string("last-id"),
+    arg::integer("entries_added", "ENTRIESADDED").optional(),
+    arg::string("max_deleted_entry_id", "MAXDELETEDID").optional()};
+constexpr ArgDoc kXinfoStreamFullArguments[] = {arg::integer("count", "COUNT").optional()};
+constexpr ArgDoc kXinfoStreamArguments[] = {
+    arg::key("key"), arg::block("full", kXinfoStreamFullArguments, "FULL").optional()};
+constexpr ArgDoc kGroupArguments[] = {arg::key("key"), arg::string("groupname")};
+constexpr ArgDoc kGroupConsumerArguments[] = {arg::key("key"), arg::string("groupname"),
+                                              arg::string("consumername")};
+constexpr ArgDoc kGroupIdArguments[] = {arg::string("id"), arg::token("new_id", "$")};
+constexpr ArgDoc kXgroupSetidArguments[] = {arg::key("key"), arg::string("groupname"),
+                                            arg::one_of("id", kGroupIdArguments),
+                                            arg::integer("entries_read", "ENTRIESREAD").optional()};
 constexpr ArgDoc kXgroupCreateArguments[] = {
-    {.name = "key", .type = "key"},
-    {.name = "groupname", .type = "string"},
-    {.name = "id", .type = "oneof", .children = kGroupIdArguments},
-    {.name = "mkstream", .type = "pure-token", .token = "MKSTREAM", .flags = ArgDoc::kOptional},
-    {.name = "entries_read",
-     .type = "integer",
-     .token = "ENTRIESREAD",
-     .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kXreadgroupGroupConsumerArguments[] = {{.name = "group", .type = "string"},
-                                                        {.name = "consumer", .type = "string"}};
+    arg::key("key"), arg::string("groupname"), arg::one_of("id", kGroupIdArguments),
+    arg::token("mkstream", "MKSTREAM").optional(),
+    arg::integer("entries_read", "ENTRIESREAD").optional()};
+constexpr ArgDoc kXreadgroupGroupConsumerArguments[] = {arg::string("group"),
+                                                        arg::string("consumer")};
 constexpr ArgDoc kXreadgroupArguments[] = {
-    {.name = "group_consumer",
-     .type = "block",
-     .token = "GROUP",
-     .children = kXreadgroupGroupConsumerArguments},
-    {.name = "count", .type = "integer", .token = "COUNT", .flags = ArgDoc::kOptional},
+    arg::block("group_consumer", kXreadgroupGroupConsumerArguments, "GROUP"),
+    arg::integer("count", "COUNT").optional(),
     kMaxCount,
     kMaxSize,
-    {.name = "milliseconds", .type = "integer", .token = "BLOCK", .flags = ArgDoc::kOptional},
-    {.name = "min-idle-time", .type = "integer", .token = "CLAIM", .flags = ArgDoc::kOptional},
-    {.name = "noack", .type = "pure-token", .token = "NOACK", .flags = ArgDoc::kOptional},
-    {.name = "streams", .type = "block", .token = "STREAMS", .children = kStreamsArguments}};
-constexpr ArgDoc kXackArguments[] = {{.name = "key", .type = "key"},
-                                     {.name = "group", .type = "string"},
-                                     {.name = "id", .type = "string", .flags = ArgDoc::kMultiple}};
+    arg::integer("milliseconds", "BLOCK").optional(),
+    arg::integer("min-idle-time", "CLAIM").optional(),
+    arg::token("noack", "NOACK").optional(),
+    arg::block("streams", kStreamsArguments, "STREAMS")};
+constexpr ArgDoc kXackArguments[] = {arg::key("key"), arg::string("group"),
+                                     arg::string("id").multiple()};
 constexpr ArgDoc kXpendingFiltersArguments[] = {
-    {.name = "min-idle-time", .type = "integer", .token = "IDLE", .flags = ArgDoc::kOptional},
-    {.name = "start", .type = "string"},
-    {.name = "end", .type = "string"},
-    {.name = "count", .type = "integer"},
-    {.name = "consumer", .type = "string", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kXpendingArguments[] = {{.name = "key", .type = "key"},
-                                         {.name = "group", .type = "string"},
-                                         {.name = "filters",
-                                          .type = "block",
-                                          .flags = ArgDoc::kOptional,
-                                          .children = kXpendingFiltersArguments}};
-constexpr ArgDoc kXclaimArguments[] = {
-    {.name = "key", .type = "key"},
-    {.name = "group", .type = "string"},
-    {.name = "consumer", .type = "string"},
-    {.name = "min-idle-time", .type = "string"},
-    {.name = "id", .type = "string", .flags = ArgDoc::kMultiple},
-    {.name = "ms", .type = "integer", .token = "IDLE", .flags = ArgDoc::kOptional},
-    {.name = "unix-time-milliseconds",
-     .type = "unix-time",
-     .token = "TIME",
-     .flags = ArgDoc::kOptional},
-    {.name = "count", .type = "integer", .token = "RETRYCOUNT", .flags = ArgDoc::kOptional},
-    {.name = "force", .type = "pure-token", .token = "FORCE", .flags = ArgDoc::kOptional},
-    {.name = "justid", .type = "pure-token", .token = "JUSTID", .flags = ArgDoc::kOptional},
-    {.name = "id", .type = "string", .token = "LASTID", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kXautoclaimArguments[] = {
-    {.name = "key", .type = "key"},
-    {.name = "group", .type = "string"},
-    {.name = "consumer", .type = "string"},
-    {.name = "min-idle-time", .type = "string"},
-    {.name = "start", .type = "string"},
-    {.name = "count", .type = "integer", .token = "COUNT", .flags = ArgDoc::kOptional},
-    {.name = "justid", .type = "pure-token", .token = "JUSTID", .flags = ArgDoc::kOptional}};
+    arg::integer("min-idle-time", "IDLE").optional(), arg::string("start"), arg::string("end"),
+    arg::integer("count"), arg::string("consumer").optional()};
+constexpr ArgDoc kXpendingArguments[] = {
+    arg::key("key"), arg::string("group"),
+    arg::block("filters", kXpendingFiltersArguments).optional()};
+constexpr ArgDoc kXclaimArguments[] = {arg::key("key"),
+                                       arg::string("group"),
+                                       arg::string("consumer"),
+                                       arg::string("min-idle-time"),
+                                       arg::string("id").multiple(),
+                                       arg::integer("ms", "IDLE").optional(),
+                                       arg::unix_time("unix-time-milliseconds", "TIME").optional(),
+                                       arg::integer("count", "RETRYCOUNT").optional(),
+                                       arg::token("force", "FORCE").optional(),
+                                       arg::token("justid", "JUSTID").optional(),
+                                       arg::string("id", "LASTID").optional()};
+constexpr ArgDoc kXautoclaimArguments[] = {arg::key("key"),
+                                           arg::string("group"),
+                                           arg::string("consumer"),
+                                           arg::string("min-idle-time"),
+                                           arg::string("start"),
+                                           arg::integer("count", "COUNT").optional(),
+                                           arg::token("justid", "JUSTID").optional()};
 
 constexpr CommandSpec kXinfoCommands[] = {
     {.name = "consumers",

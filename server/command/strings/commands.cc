@@ -10,108 +10,65 @@ namespace {
 constexpr KeySpec kChangedKey = one_key(kKeyRw | kKeyAccess | kKeyUpdate);
 constexpr KeySpec kSetKey = one_key(kKeyRw | kKeyAccess | kKeyUpdate | kKeyVariable);
 
-constexpr ArgDoc kNxOrXx[] = {{.name = "nx", .type = "pure-token", .token = "NX"},
-                              {.name = "xx", .type = "pure-token", .token = "XX"}};
+constexpr ArgDoc kNxOrXx[] = {arg::token("nx", "NX"), arg::token("xx", "XX")};
 constexpr ArgDoc kSetConditions[] = {kNxOrXx[0],
                                      kNxOrXx[1],
-                                     {.name = "ifeq-value", .type = "string", .token = "IFEQ"},
-                                     {.name = "ifne-value", .type = "string", .token = "IFNE"},
-                                     {.name = "ifdeq-digest", .type = "string", .token = "IFDEQ"},
-                                     {.name = "ifdne-digest", .type = "string", .token = "IFDNE"}};
+                                     arg::string("ifeq-value", "IFEQ"),
+                                     arg::string("ifne-value", "IFNE"),
+                                     arg::string("ifdeq-digest", "IFDEQ"),
+                                     arg::string("ifdne-digest", "IFDNE")};
 constexpr ArgDoc kSetTtlOptions[] = {
-    {.name = "seconds", .type = "integer", .token = "EX"},
-    {.name = "milliseconds", .type = "integer", .token = "PX"},
-    {.name = "unix-time-seconds", .type = "unix-time", .token = "EXAT"},
-    {.name = "unix-time-milliseconds", .type = "unix-time", .token = "PXAT"},
-    {.name = "keepttl", .type = "pure-token", .token = "KEEPTTL"}};
+    arg::integer("seconds", "EX"), arg::integer("milliseconds", "PX"),
+    arg::unix_time("unix-time-seconds", "EXAT"), arg::unix_time("unix-time-milliseconds", "PXAT"),
+    arg::token("keepttl", "KEEPTTL")};
 constexpr ArgDoc kSetArguments[] = {
-    {.name = "key", .type = "key"},
-    {.name = "value", .type = "string"},
-    {.name = "condition", .type = "oneof", .flags = ArgDoc::kOptional, .children = kSetConditions},
-    {.name = "get", .type = "pure-token", .token = "GET", .flags = ArgDoc::kOptional},
-    {.name = "expiration",
-     .type = "oneof",
-     .flags = ArgDoc::kOptional,
-     .children = kSetTtlOptions}};
+    arg::key("key"), arg::string("value"), arg::one_of("condition", kSetConditions).optional(),
+    arg::token("get", "GET").optional(), arg::one_of("expiration", kSetTtlOptions).optional()};
 
 constexpr ArgDoc kGetexTtlOptions[] = {
-    {.name = "seconds", .type = "integer", .token = "EX"},
-    {.name = "milliseconds", .type = "integer", .token = "PX"},
-    {.name = "unix-time-seconds", .type = "unix-time", .token = "EXAT"},
-    {.name = "unix-time-milliseconds", .type = "unix-time", .token = "PXAT"},
-    {.name = "persist", .type = "pure-token", .token = "PERSIST"}};
-constexpr ArgDoc kGetexArguments[] = {{.name = "key", .type = "key"},
-                                      {.name = "expiration",
-                                       .type = "oneof",
-                                       .flags = ArgDoc::kOptional,
-                                       .children = kGetexTtlOptions}};
+    arg::integer("seconds", "EX"), arg::integer("milliseconds", "PX"),
+    arg::unix_time("unix-time-seconds", "EXAT"), arg::unix_time("unix-time-milliseconds", "PXAT"),
+    arg::token("persist", "PERSIST")};
+constexpr ArgDoc kGetexArguments[] = {arg::key("key"),
+                                      arg::one_of("expiration", kGetexTtlOptions).optional()};
 
-constexpr ArgDoc kIncrexAmounts[] = {{.name = "float", .type = "double", .token = "BYFLOAT"},
-                                     {.name = "integer", .type = "integer", .token = "BYINT"}};
-constexpr ArgDoc kIncrexArguments[] = {
-    {.name = "key", .type = "key"},
-    {.name = "condition", .type = "oneof", .flags = ArgDoc::kOptional, .children = kNxOrXx},
-    {.name = "increment", .type = "oneof", .flags = ArgDoc::kOptional, .children = kIncrexAmounts},
-    {.name = "saturate", .type = "pure-token", .token = "SATURATE", .flags = ArgDoc::kOptional},
-    {.name = "lowerbound", .type = "string", .token = "LBOUND", .flags = ArgDoc::kOptional},
-    {.name = "upperbound", .type = "string", .token = "UBOUND", .flags = ArgDoc::kOptional},
-    {.name = "expiration",
-     .type = "oneof",
-     .flags = ArgDoc::kOptional,
-     .children = kGetexTtlOptions},
-    {.name = "enx", .type = "pure-token", .token = "ENX", .flags = ArgDoc::kOptional}};
+constexpr ArgDoc kIncrexAmounts[] = {arg::real("float", "BYFLOAT"),
+                                     arg::integer("integer", "BYINT")};
+constexpr ArgDoc kIncrexArguments[] = {arg::key("key"),
+                                       arg::one_of("condition", kNxOrXx).optional(),
+                                       arg::one_of("increment", kIncrexAmounts).optional(),
+                                       arg::token("saturate", "SATURATE").optional(),
+                                       arg::string("lowerbound", "LBOUND").optional(),
+                                       arg::string("upperbound", "UBOUND").optional(),
+                                       arg::one_of("expiration", kGetexTtlOptions).optional(),
+                                       arg::token("enx", "ENX").optional()};
 
-constexpr ArgDoc kSetexArguments[] = {{.name = "key", .type = "key"},
-                                      {.name = "seconds", .type = "integer"},
-                                      {.name = "value", .type = "string"}};
-constexpr ArgDoc kPsetexArguments[] = {{.name = "key", .type = "key"},
-                                       {.name = "milliseconds", .type = "integer"},
-                                       {.name = "value", .type = "string"}};
-constexpr ArgDoc kPairsArguments[] = {{.name = "key_value",
-                                       .type = "block",
-                                       .flags = ArgDoc::kMultiple,
-                                       .children = kKeyValueArguments}};
-constexpr ArgDoc kNumkeys = {.name = "numkeys", .type = "integer"};
-constexpr ArgDoc kMsetexArguments[] = {
-    kNumkeys,
-    {.name = "data", .type = "block", .flags = ArgDoc::kMultiple, .children = kKeyValueArguments},
-    {.name = "condition", .type = "oneof", .flags = ArgDoc::kOptional, .children = kNxOrXx},
-    {.name = "expiration",
-     .type = "oneof",
-     .flags = ArgDoc::kOptional,
-     .children = kSetTtlOptions}};
+constexpr ArgDoc kSetexArguments[] = {arg::key("key"), arg::integer("seconds"),
+                                      arg::string("value")};
+constexpr ArgDoc kPsetexArguments[] = {arg::key("key"), arg::integer("milliseconds"),
+                                       arg::string("value")};
+constexpr ArgDoc kPairsArguments[] = {arg::block("key_value", kKeyValueArguments).multiple()};
+constexpr ArgDoc kNumkeys = arg::integer("numkeys");
+constexpr ArgDoc kMsetexArguments[] = {kNumkeys, arg::block("data", kKeyValueArguments).multiple(),
+                                       arg::one_of("condition", kNxOrXx).optional(),
+                                       arg::one_of("expiration", kSetTtlOptions).optional()};
 constexpr ArgDoc kValueConditionArguments[] = {
-    {.name = "ifeq-value", .type = "string", .token = "IFEQ"},
-    {.name = "ifne-value", .type = "string", .token = "IFNE"},
-    {.name = "ifdeq-digest", .type = "string", .token = "IFDEQ"},
-    {.name = "ifdne-digest", .type = "string", .token = "IFDNE"}};
-constexpr ArgDoc kDelexArguments[] = {{.name = "key", .type = "key"},
-                                      {.name = "condition",
-                                       .type = "oneof",
-                                       .flags = ArgDoc::kOptional,
-                                       .children = kValueConditionArguments}};
-constexpr ArgDoc kRangeArguments[] = {{.name = "key", .type = "key"},
-                                      {.name = "start", .type = "integer"},
-                                      {.name = "end", .type = "integer"}};
-constexpr ArgDoc kSetrangeArguments[] = {{.name = "key", .type = "key"},
-                                         {.name = "offset", .type = "integer"},
-                                         {.name = "value", .type = "string"}};
-constexpr ArgDoc kIncrementArguments[] = {{.name = "key", .type = "key"},
-                                          {.name = "increment", .type = "integer"}};
-constexpr ArgDoc kDecrementArguments[] = {{.name = "key", .type = "key"},
-                                          {.name = "decrement", .type = "integer"}};
-constexpr ArgDoc kFloatArguments[] = {{.name = "key", .type = "key"},
-                                      {.name = "increment", .type = "double"}};
-constexpr ArgDoc kLcsArguments[] = {
-    {.name = "key1", .type = "key"},
-    {.name = "key2", .type = "key"},
-    {.name = "len", .type = "pure-token", .token = "LEN", .flags = ArgDoc::kOptional},
-    {.name = "idx", .type = "pure-token", .token = "IDX", .flags = ArgDoc::kOptional},
-    {.name = "len", .type = "integer", .token = "MINMATCHLEN", .flags = ArgDoc::kOptional},
-    {.name = "withmatchlen",
-     .type = "pure-token",
-     .token = "WITHMATCHLEN",
-     .flags = ArgDoc::kOptional}};
+    arg::string("ifeq-value", "IFEQ"), arg::string("ifne-value", "IFNE"),
+    arg::string("ifdeq-digest", "IFDEQ"), arg::string("ifdne-digest", "IFDNE")};
+constexpr ArgDoc kDelexArguments[] = {
+    arg::key("key"), arg::one_of("condition", kValueConditionArguments).optional()};
+constexpr ArgDoc kRangeArguments[] = {arg::key("key"), arg::integer("start"), arg::integer("end")};
+constexpr ArgDoc kSetrangeArguments[] = {arg::key("key"), arg::integer("offset"),
+                                         arg::string("value")};
+constexpr ArgDoc kIncrementArguments[] = {arg::key("key"), arg::integer("increment")};
+constexpr ArgDoc kDecrementArguments[] = {arg::key("key"), arg::integer("decrement")};
+constexpr ArgDoc kFloatArguments[] = {arg::key("key"), arg::real("increment")};
+constexpr ArgDoc kLcsArguments[] = {arg::key("key1"),
+                                    arg::key("key2"),
+                                    arg::token("len", "LEN").optional(),
+                                    arg::token("idx", "IDX").optional(),
+                                    arg::integer("len", "MINMATCHLEN").optional(),
+                                    arg::token("withmatchlen", "WITHMATCHLEN").optional()};
 
 bool getex_only_reads(Args args) {
   return args.size() == 2;

@@ -101,17 +101,12 @@ std::string validate_session_list(Args args) {
 
 // --- declarations ---------------------------------------------------------------------------
 
-constexpr ArgDoc kOpenArguments[] = {
-    {.name = "seconds", .type = "integer", .token = "TTL", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kCloseArguments[] = {{.name = "session", .type = "integer"}};
-constexpr ArgDoc kSessionListArguments[] = {
-    {.name = "session", .type = "integer", .token = "FROM", .flags = ArgDoc::kOptional}};
+constexpr ArgDoc kOpenArguments[] = {arg::integer("seconds", "TTL").optional()};
+constexpr ArgDoc kCloseArguments[] = {arg::integer("session")};
+constexpr ArgDoc kSessionListArguments[] = {arg::integer("session", "FROM").optional()};
 constexpr ArgDoc kOnceArguments[] = {
-    {.name = "session", .type = "integer"},
-    {.name = "sequence", .type = "integer"},
-    {.name = "lowest", .type = "integer", .token = "ACK", .flags = ArgDoc::kOptional},
-    {.name = "command", .type = "string"},
-    {.name = "arg", .type = "string", .flags = ArgDoc::kOptional | ArgDoc::kMultiple}};
+    arg::integer("session"), arg::integer("sequence"), arg::integer("lowest", "ACK").optional(),
+    arg::string("command"), arg::string("arg").optional().multiple()};
 
 // RaftKV's own commands are not in any version of Redis. They get the version that RaftKV was first
 // compatible with.

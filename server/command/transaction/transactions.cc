@@ -8,22 +8,15 @@ namespace raftkv::server {
 namespace {
 
 constexpr CommandFlags kTransactionFlags = kNoScript | kLoading | kStale | kFast | kAllowBusy;
-constexpr ArgDoc kComparedKey[] = {{.name = "key", .type = "string"},
-                                   {.name = "value", .type = "string"}};
+constexpr ArgDoc kComparedKey[] = {arg::string("key"), arg::string("value")};
 constexpr ArgDoc kExecConditions[] = {
-    {.name = "ifeq", .type = "block", .token = "IFEQ", .children = kComparedKey},
-    {.name = "ifne", .type = "block", .token = "IFNE", .children = kComparedKey},
-    {.name = "absent-key", .type = "string", .token = "NX"},
-    {.name = "existing-key", .type = "string", .token = "XX"}};
-constexpr ArgDoc kExecArguments[] = {{.name = "condition",
-                                      .type = "oneof",
-                                      .flags = ArgDoc::kOptional | ArgDoc::kMultiple,
-                                      .children = kExecConditions}};
-constexpr ArgDoc kWaitArguments[] = {{.name = "numreplicas", .type = "integer"},
-                                     {.name = "timeout", .type = "integer"}};
-constexpr ArgDoc kWaitaofArguments[] = {{.name = "numlocal", .type = "integer"},
-                                        {.name = "numreplicas", .type = "integer"},
-                                        {.name = "timeout", .type = "integer"}};
+    arg::block("ifeq", kComparedKey, "IFEQ"), arg::block("ifne", kComparedKey, "IFNE"),
+    arg::string("absent-key", "NX"), arg::string("existing-key", "XX")};
+constexpr ArgDoc kExecArguments[] = {
+    arg::one_of("condition", kExecConditions).optional().multiple()};
+constexpr ArgDoc kWaitArguments[] = {arg::integer("numreplicas"), arg::integer("timeout")};
+constexpr ArgDoc kWaitaofArguments[] = {arg::integer("numlocal"), arg::integer("numreplicas"),
+                                        arg::integer("timeout")};
 
 }  // namespace
 

@@ -196,14 +196,14 @@ TEST(Declarations, HaveArgumentsThatFitTheArity) {
   const std::function<int(const ArgDoc&)> least = [&](const ArgDoc& argument) -> int {
     if (argument.flags & ArgDoc::kOptional) return 0;
     const int token = argument.token ? 1 : 0;
-    const std::string_view type = argument.type;
-    if (type == "pure-token") return token;
-    if (type == "block") {
+    const ArgType type = argument.type;
+    if (type == ArgType::kPureToken) return token;
+    if (type == ArgType::kBlock) {
       int sum = token;
       for (const ArgDoc& child : argument.children) sum += least(child);
       return sum;
     }
-    if (type == "oneof") {
+    if (type == ArgType::kOneOf) {
       int fewest = 100;
       for (const ArgDoc& child : argument.children) fewest = std::min(fewest, least(child));
       return token + fewest;

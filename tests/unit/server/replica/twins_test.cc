@@ -143,16 +143,16 @@ class CallWriter {
   }
 
   void write(const ArgDoc& argument, std::vector<std::string>& words) {
-    const std::string_view type = argument.type;
+    const ArgType type = argument.type;
     if (argument.token != nullptr) words.emplace_back(argument.token);
-    if (type == "pure-token") return;
-    if (type == "oneof") {
+    if (type == ArgType::kPureToken) return;
+    if (type == ArgType::kOneOf) {
       write(argument.children[below(argument.children.size())], words);
     } else if (std::string_view(argument.name) == "fields" && below(8) != 0) {
       write_fields(!argument.children.back().children.empty(), words);
     } else if (std::string_view(argument.name) == "ids" && below(8) != 0) {
       words.insert(words.end(), {"2", below(2) == 0 ? "1-1" : "2-1", name_in_stream("id")});
-    } else if (type == "block") {
+    } else if (type == ArgType::kBlock) {
       write(argument.children, words);
     } else if (std::string_view(argument.name) == "session") {
       words.push_back(sessions[below(sessions.size())]);
@@ -162,20 +162,21 @@ class CallWriter {
       words.emplace_back(below(2) == 0 ? "0" : ">");
     } else if (std::string_view(argument.name) == "serialized-value") {
       words.push_back(below(4) == 0 ? "damaged" : dump());
-    } else if (family == "json" && type == "string") {
+    } else if (family == "json" && type == ArgType::kString) {
       words.push_back(std::string_view(argument.name) == "path" ? json_.path() : json_.value(3));
-    } else if (type == "key") {
+    } else if (type == ArgType::kKey) {
       words.push_back(key());
     } else if (std::string_view(argument.name) == "numkeys") {
       words.push_back(std::to_string(1 + below(3)));
-    } else if (std::string name = name_in_stream(argument.name); type == "string" && name != "") {
+    } else if (std::string name = name_in_stream(argument.name);
+               type == ArgType::kString && name != "") {
       words.push_back(std::move(name));
-    } else if (type == "string" && (std::string_view(argument.name) == "min" ||
-                                    std::string_view(argument.name) == "max")) {
+    } else if (type == ArgType::kString && (std::string_view(argument.name) == "min" ||
+                                            std::string_view(argument.name) == "max")) {
       words.push_back(below(2) == 0 ? (argument.name[1] == 'i' ? "-" : "+") : "[v");
     } else if (const auto word = known_word(argument.name); !word.empty()) {
       words.emplace_back(word);
-    } else if (type == "string") {
+    } else if (type == ArgType::kString) {
       words.push_back(below(3) == 0 ? number() : std::string(below(600), 'v'));
     } else {
       words.push_back(number());
