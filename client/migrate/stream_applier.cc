@@ -3,13 +3,10 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <initializer_list>
 #include <limits>
 #include <map>
-#include <set>
 #include <utility>
 
-#include "base/ascii.h"
 #include "base/printable_key.h"
 
 namespace raftkv::client {
@@ -22,89 +19,8 @@ constexpr uint64_t kAtomicBytesMax = uint64_t{4} << 20;
 // After a batch that has taken longer, the next one has half as many writes.
 constexpr std::chrono::seconds kSlowBatchTime{2};
 
-using Arguments = std::vector<std::string>;
-
-bool is_any_of(std::string_view name, std::initializer_list<std::string_view> names) {
-  return std::ranges::any_of(names, [name](std::string_view one) { return same_word(name, one); });
-}
-
-bool has_word(const Arguments& words, std::string_view capitals) {
-  return std::ranges::any_of(words,
-                             [&](const std::string& word) { return same_word(word, capitals); });
-}
-
-uint32_t database_number(std::string_view text) {
-  return static_cast<uint32_t>(info_number(text).value_or(UINT32_MAX));
-}
-
 std::string unknown_keys_text(const Arguments& words) {
   return "could not determine the keys written by " + printable_key(words[0]);
-}
-
-// True for replicated commands that are skipped. FUNCTION is one: copy_functions() copies those.
-bool changes_no_key(std::string_view name) {
-  return is_any_of(name, {"SELECT", "MULTI", "EXEC", "PING", "REPLCONF", "PUBLISH", "SPUBLISH",
-                          "SCRIPT", "FUNCTION"});
-}
-
-// For a command that can't be replayed from one shard of several, what has happened at the source;
-// otherwise empty. A flush would delete the other shards' keys. A slot migration deletes a key in
-// one replication stream and creates it in another, in unknown order.
-std::string_view cross_shard_change(std::string_view name) {
-  if (is_any_of(name, {"FLUSHALL", "FLUSHDB"}))
-    return "FLUSHALL or FLUSHDB was run on one of the source's primaries";
-  const bool moves = is_any_of(name, {"RESTORE-ASKING", "TRIMSLOTS", "CLUSTER"});
-  return moves ? "the source is moving slots" : "";
-}
-
-bool is_root_path(std::string_view path) {
-  return path == "$" || path == ".";
-}
-
-// True for a JSON path of single names and indexes from the front. Servers differ in all the rest.
-bool is_plain_path(std::string_view path) {
-  return path.find_first_of("*?,\\/~") == path.npos && !path.contains("..") &&
-         !path.contains("[-") && path.find(':', path.find('[')) == path.npos;
-}
-
-bool json_result_may_differ(const Arguments& words) {
-  // Valkey also clears strings, trims otherwise, multiplies integers as doubles, and keeps a key
-  // whose root has become empty.
-  if (is_any_of(words[0], {"JSON.CLEAR", "JSON.ARRTRIM", "JSON.NUMMULTBY"})) return true;
-  if (words.size() < 3) return false;
-  if (is_any_of(words[0], {"JSON.DEL", "JSON.FORGET"})) return !is_root_path(words[2]);
-  if (same_word(words[0], "JSON.ARRPOP") && words.size() > 4) return !is_plain_path(words[4]);
-  if (same_word(words[0], "JSON.MSET")) {
-    // Servers differ in whether a triplet sees the earlier ones of its key.
-    std::set<std::string_view> keys;
-    for (size_t i = 1; i + 1 < words.size(); i += 3) {
-      if (!keys.insert(words[i]).second || !is_plain_path(words[i + 1])) return true;
-    }
-    return false;
-  }
-  return !is_plain_path(words[2]);
-}
-
-// True for writes whose result depends on more than the values of their keys: on the order in which
-// a server happens to keep equal elements, on its locale, or on its floating-point arithmetic.
-bool result_may_differ(const Arguments& words) {
-  if (same_word(std::string_view(words[0]).substr(0, 5), "JSON."))
-    return json_result_may_differ(words);
-  if (is_any_of(words[0], {"ZUNIONSTORE", "ZINTERSTORE"})) {
-    // A sum of three scores depends on their order. Servers also differ in how they treat inf * 0.
-    return (words.size() > 2 && info_number(words[2]) > 2) || has_word(words, "WEIGHTS");
-  }
-  if (is_any_of(words[0], {"XADD", "XTRIM"})) {
-    // With these options, Redis 8.8 turns "MINID ~" into a "MINID =" that trims less than it has.
-    return has_word(words, "MINID") && (has_word(words, "DELREF") || has_word(words, "ACKED"));
-  }
-  return is_any_of(words[0], {"SORT", "GEORADIUS", "GEORADIUSBYMEMBER", "GEOSEARCHSTORE"});
-}
-
-// True for BITFIELD with OVERFLOW FAIL. If all operations of such a call fail, Redis still creates
-// or extends the key, but does not replicate the call.
-bool has_unreplicated_effects(const Arguments& words) {
-  return same_word(words[0], "BITFIELD") && has_word(words, "FAIL");
 }
 
 // True if the server turns a sparse HyperLogLog into a dense one at another size than RaftKV.
@@ -136,17 +52,6 @@ bool has_valkey_json(RedisSource& server) {
   return info && info->text.contains("module:name=json,");
 }
 
-// The database that MOVE or COPY writes to, if it names one.
-std::optional<uint32_t> destination_database(std::string_view name, const Arguments& words) {
-  if (same_word(name, "MOVE") && words.size() > 2) return database_number(words[2]);
-  if (!same_word(name, "COPY")) return std::nullopt;
-  std::optional<uint32_t> database;
-  for (size_t i = 3; i + 1 < words.size(); ++i) {
-    if (same_word(words[i], "DB")) database = database_number(words[i + 1]);
-  }
-  return database;
-}
-
 // Gives each key of a set or map the database that `move` returns, or removes it for nothing.
 template <typename Keys>
 void move_keys(Keys& keys, const auto& move) {
@@ -173,9 +78,9 @@ StreamApplier::StreamApplier(LiveMigration& migration, Shard& shard, bool of_sev
       shard_name_(shard.name()),
       slots_(shard.slots),
       is_one_of_several_shards_(of_several),
-      has_other_hll_limit_(has_other_hll_limit(shard.server)),
-      has_other_bloom_defaults_(has_other_bloom_defaults(shard.server)),
-      has_valkey_json_(has_valkey_json(shard.server)),
+      traits_{.has_other_hll_limit = has_other_hll_limit(shard.server),
+              .has_other_bloom_defaults = has_other_bloom_defaults(shard.server),
+              .has_valkey_json = has_valkey_json(shard.server)},
       source_(shard.server.options()),
       last_parsed_{.words = {}, .database = position().database, .end_offset = position().offset} {
   if (of_several) source_.load_ranges(shard.server);
@@ -209,25 +114,23 @@ Result<> StreamApplier::receive(std::string_view bytes) {
 }
 
 void StreamApplier::add_write(Arguments words) {
-  const std::string& name = words[0];
-  if (is_one_of_several_shards_ && unreplayable_.empty()) unreplayable_ = cross_shard_change(name);
-  if (same_word(name, "SELECT")) last_parsed_.database = database_number(words.back());
-  if (is_any_of(name, {"MULTI", "EXEC"})) last_parsed_.in_transaction = same_word(name, "MULTI");
+  ReplayRule rule = replay_rule(words, traits_);
+  if (is_one_of_several_shards_ && unreplayable_.empty()) unreplayable_ = rule.cross_shard_change;
+  if (rule.selected_database) last_parsed_.database = *rule.selected_database;
+  if (rule.in_transaction.has_value()) last_parsed_.in_transaction = *rule.in_transaction;
   const uint64_t begin = writes_.empty() ? position().offset : writes_.back().end_offset;
   const TargetLimits& limits = migration_.limits();
   Write& write = writes_.emplace_back(last_parsed_);
-  write.by_value = result_may_differ(words) || write.database >= limits.databases ||
+  write.by_value = rule.action == Action::kCopyKeys || write.database >= limits.databases ||
                    write.end_offset - begin > std::min(kAtomicBytesMax, limits.entry_bytes / 4);
-  write.by_value |= has_other_hll_limit_ && is_any_of(name, {"PFADD", "PFMERGE"});
-  write.by_value |= has_other_bloom_defaults_ &&
-                    is_any_of(name, {"BF.ADD", "BF.MADD", "BF.INSERT", "BF.RESERVE"});
-  if (has_unreplicated_effects(words)) {
+  if (rule.has_unreplicated_effects) {
     migration_.reporter().warn(
         "clients are running BITFIELD with OVERFLOW FAIL on the source. If all operations in such "
         "a call fail, the source pads the key with zeros but does not replicate the change. To "
         "copy this padding, run the cutover with --compare_all");
   }
   write.words = std::move(words);
+  write.rule = std::move(rule);
 }
 
 Result<bool> StreamApplier::apply_some() {
@@ -312,25 +215,23 @@ bool StreamApplier::lighten_batch(size_t count) {
 // Returns the write's index in the batch, or nothing if it is not replayed.
 std::optional<size_t> StreamApplier::add_to_batch(const Write& write) {
   const Arguments& words = write.words;
-  if (changes_no_key(words[0])) return std::nullopt;
+  const ReplayRule& rule = write.rule;
+  if (rule.action == Action::kSkip) return std::nullopt;
   Progress& progress = migration_.progress();
   const auto listed = [this](const std::string& name) { return is_listed(name); };
-  if (is_any_of(words[0], {"FLUSHALL", "FLUSHDB"})) {
+  if (rule.action == Action::kFlushAll || rule.action == Action::kFlushDatabase) {
     follow_database_command(write);
     const bool has_database = write.database < migration_.limits().databases;
-    if (!has_database && same_word(words[0], "FLUSHDB")) return std::nullopt;
+    if (!has_database && rule.action == Action::kFlushDatabase) return std::nullopt;
     return migration_.add(has_database ? write.database : 0, {{words[0]}});
   }
   if (!is_wanted(write)) return std::nullopt;
-  if (same_word(words[0], "SWAPDB") && !write.by_value) {
+  if (rule.action == Action::kSwapDatabases && !write.by_value) {
     follow_database_command(write);
   } else if (write.by_value || std::any_of(words.begin() + 1, words.end(), listed)) {
     if (progress.needs_comparison) return std::nullopt;
     const auto keys = source_.keys_of(words);
-    // A script, which Redis 6 may send, can use keys that it does not declare.
-    if (!keys || keys->empty() || is_any_of(words[0], {"EVAL", "EVALSHA"}) ||
-        (source_.may_name_database(words[0]) &&
-         !is_any_of(source_.usual_name(words[0]), {"MOVE", "COPY"}))) {
+    if (!keys || keys->empty() || recopy_rule_of(write).may_write_other_keys) {
       migration_.require_comparison(keys ? unknown_keys_text(words) : keys.error().text);
       return std::nullopt;
     }
@@ -339,17 +240,12 @@ std::optional<size_t> StreamApplier::add_to_batch(const Write& write) {
       return std::nullopt;
     }
   }
-  if ((same_word(words[0], "XGROUP") && words.size() > 1 && same_word(words[1], "CREATE")) ||
-      is_any_of(words[0], {"RESTORE", "RESTORE-ASKING"}) ||
-      (progress.group_changes != 0 &&
-       is_any_of(words[0], {"RENAME", "RENAMENX", "COPY", "MOVE", "SWAPDB"}))) {
+  if (rule.groups == ReplayRule::Groups::kCreates ||
+      (rule.groups == ReplayRule::Groups::kMoves && progress.group_changes != 0)) {
     ++progress.group_changes;
   }
-  if (has_valkey_json_ && is_any_of(words[0], {"JSON.SET", "JSON.MSET"})) {
-    for (size_t i = 1; i + 2 < words.size(); i += 3) {
-      if (is_root_path(words[i + 1]))
-        migration_.add(write.database, std::vector<std::string_view>{"PERSIST", words[i]});
-    }
+  for (const std::string& key : rule.keys_to_persist) {
+    migration_.add(write.database, std::vector<std::string_view>{"PERSIST", key});
   }
   return migration_.add(write.database, std::vector<std::string_view>(words.begin(), words.end()));
 }
@@ -377,35 +273,32 @@ bool StreamApplier::is_listed(const std::string& name) const {
          (in_skipped != progress.skipped.end() && in_skipped->name == name);
 }
 
+// Requires a successful source_.keys_of(), which fetches the command's description.
+RecopyRule StreamApplier::recopy_rule_of(const Write& write) const {
+  const std::string& name = write.words[0];
+  return recopy_rule(write.words, source_.usual_name(name), source_.may_name_database(name));
+}
+
 void StreamApplier::mark_stale(const Write& write,
                                const std::vector<KeyReader::KeyArgument>& keys) {
   auto& stale = position().stale;
   const Progress& progress = migration_.progress();
-  const std::string_view command = source_.usual_name(write.words[0]);
-  const bool deletes = is_any_of(command, {"DEL", "UNLINK"});
+  const RecopyRule rule = recopy_rule_of(write);
   for (const auto& [name, read_only] : keys) {
     // A key may be skipped for its size, so that each DUMP would block the source for long.
-    const bool stays_skipped = !deletes && progress.skip.names_key(name) &&
+    const bool stays_skipped = !rule.only_deletes && progress.skip.names_key(name) &&
                                progress.skipped.contains({name, write.database});
     if (!read_only && !stays_skipped) stale.try_emplace({name, write.database}, write.end_offset);
   }
-  if (const auto database = destination_database(command, write.words)) {
+  if (const auto database = rule.destination_database) {
     stale.try_emplace({keys.back().name, *database}, write.end_offset);
   }
 }
 
 // Applies FLUSHALL, FLUSHDB or SWAPDB to the lists of stale and skipped keys.
 void StreamApplier::follow_database_command(const Write& write) {
-  const Arguments& words = write.words;
-  const auto move = [&](uint32_t database) -> std::optional<uint32_t> {
-    if (same_word(words[0], "FLUSHALL")) return std::nullopt;
-    if (same_word(words[0], "FLUSHDB")) {
-      return database == write.database ? std::nullopt : std::optional(database);
-    }
-    const uint32_t first = database_number(words.at(1));
-    const uint32_t second = database_number(words.at(2));
-    if (database == first) return second;
-    return database == second ? first : database;
+  const auto move = [&write](uint32_t database) {
+    return database_after(write.words, write.database, database);
   };
   move_keys(position().stale, move);
   move_keys(migration_.progress().skipped, move);

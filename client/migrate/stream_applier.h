@@ -16,6 +16,7 @@
 
 #include "base/error.h"
 #include "client/migrate/migration.h"
+#include "client/migrate/replay_rule.h"
 #include "client/migrate/source/key_reader.h"
 #include "resp/request_parser.h"
 
@@ -37,8 +38,11 @@ class StreamApplier {
   const std::string& unreplayable() const { return unreplayable_; }
 
  private:
+  using Action = ReplayRule::Action;
+
   struct Write {
     std::vector<std::string> words;
+    ReplayRule rule{};
     uint32_t database = 0;
     uint64_t end_offset = 0;
     bool in_transaction = false;  // EXEC is yet to come
@@ -56,6 +60,7 @@ class StreamApplier {
   std::optional<size_t> add_to_batch(const Write& write);
   bool is_wanted(const Write& write);
   bool is_listed(const std::string& name) const;
+  RecopyRule recopy_rule_of(const Write& write) const;
   void mark_stale(const Write& write, const std::vector<KeyReader::KeyArgument>& keys);
   void follow_database_command(const Write& write);
   void dump_stale_keys();
@@ -66,9 +71,7 @@ class StreamApplier {
   const std::string shard_name_;
   const SlotSet slots_;  // of the source's shard
   const bool is_one_of_several_shards_;
-  const bool has_other_hll_limit_;
-  const bool has_other_bloom_defaults_;
-  const bool has_valkey_json_;
+  const SourceTraits traits_;
   KeyReader source_;
   std::string unreplayable_;
 
