@@ -213,7 +213,7 @@ int main(int argc, char** argv) {
   std::signal(SIGPIPE, SIG_IGN);
   raftkv::server::install_crash_handler(raftkv::server::flush_log_output);
   auto config = raftkv::server::make_config(*given);
-  if (!config) return fail(given->with_location(config.error().text), EX_CONFIG);
+  if (!config) return fail(given->with_location(config.error()), EX_CONFIG);
   if (FLAGS_force_new_cluster) return make_new_cluster(*config);
   if (FLAGS_set_data_aside) return set_data_aside(*config);
   raftkv::server::Daemon daemon(given->redis());

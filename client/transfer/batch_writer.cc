@@ -9,6 +9,7 @@
 
 #include "base/printable_key.h"
 #include "base/shard/mover_frames.h"
+#include "base/text/reply_markers.h"
 #include "client/admin/info_text.h"
 #include "resp/request_parser.h"
 
@@ -172,7 +173,7 @@ Result<> BatchWriter::commit(std::deque<Batch> batches) {
     if (failed != results.end() &&
         (committed == 0 || !failed->error().text.starts_with("OUTOFORDER"))) {
       Error error = failed->error();
-      if (error.text.contains("--max_entry_bytes"))
+      if (error.text.contains(kEntryTooLargeMarker))
         error.text +=
             fmt::format(" (key {})", key_of_largest_command(commands[committed].args.back()));
       return std::unexpected(std::move(error));

@@ -4,18 +4,6 @@
 
 namespace raftkv::server {
 
-std::optional<std::string> TlsSettings::validate() const {
-  if (mode == TlsMode::kOff) return std::nullopt;
-  if (cert_file.empty() || key_file.empty()) {
-    return "--tls requires --tls_cert_file and --tls_key_file";
-  }
-  if (auth_clients != tls::Verify::kNo && ca_cert_file.empty()) {
-    return "--tls_auth_clients requires a CA to verify client certificates; specify "
-           "--tls_ca_cert_file, or use --tls_auth_clients=no";
-  }
-  return std::nullopt;
-}
-
 Result<Certificates> Certificates::renewed(const TlsSettings& settings,
                                            std::optional<uint64_t> now_s,
                                            const std::string& host) const {

@@ -19,9 +19,6 @@ struct TlsSettings {
   tls::Verify auth_clients = tls::Verify::kYes;
   tls::Algorithms algorithms{};
 
-  // Returns an error if the mode needs a setting that is missing.
-  std::optional<std::string> validate() const;
-
   friend bool operator==(const TlsSettings&, const TlsSettings&) = default;
 };
 

@@ -74,7 +74,8 @@ Result<> Authentication::read_passwords() {
   if (!config_.requirepass.empty()) {
     const std::string& file = config_.given.file();
     if (const auto added = passwords.add(config_.requirepass); !added) {
-      return std::unexpected(config_.given.with_location("--requirepass: " + added.error().text));
+      return std::unexpected(
+          config_.given.with_location({"requirepass", "--requirepass: " + added.error().text}));
     }
     if (others_can_read(file)) {
       LOG(WARNING) << file

@@ -159,7 +159,7 @@ std::expected<void, SettingError> RuntimeSettings::change(std::span<const Settin
     if (suspect.empty() && find_conflict(wanted)) suspect = change.name;
   }
   if (const auto conflict = find_conflict(wanted)) {
-    return std::unexpected(SettingError{std::string(suspect), *conflict});
+    return std::unexpected(SettingError{std::string(suspect), conflict->text});
   }
   if (wanted.tls != config_.tls) {
     if (const auto used = certificates_.use(wanted.tls); !used) {
@@ -224,7 +224,7 @@ Result<> RuntimeSettings::reload() {
   auto given = config_.given.read_again();
   if (!given) return refuse(given.error().text);
   const auto wanted = make_config(*given);
-  if (!wanted) return refuse(given->with_location(wanted.error().text));
+  if (!wanted) return refuse(given->with_location(wanted.error()));
   const std::vector<std::string> changed = given->changed_since(config_.given);
   // Checks the file's changes together with the values from CONFIG SET, which the node keeps.
   Config merged = config_;

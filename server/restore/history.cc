@@ -35,6 +35,11 @@ void print_progress(std::string_view what, uint64_t done, uint64_t all) {
   fmt::print(stderr, "{}: {} of {}\n", what, done, all);
 }
 
+std::string before_index_flags(uint32_t shard, raft::Index index) {
+  if (shard == 0) return fmt::format("--before_index {}", index);
+  return fmt::format("--shard {} --before_index {}", shard, index);
+}
+
 Result<std::vector<History>> History::open_all(const std::string& text) {
   const auto location = RAFTKV_TRY(storage::Location::parse(text));
   if (std::error_code ignored;

@@ -19,6 +19,10 @@ namespace raftkv::server {
 // is 0, because it is not known yet.
 void print_progress(std::string_view what, uint64_t done, uint64_t all);
 
+// The flags that an error suggests for a restore up to just before `index`. Each shard has its own
+// log, so `shard` is named too, unless it is 0 because the command line already selects one log.
+std::string before_index_flags(uint32_t shard, raft::Index index);
+
 class History {
  public:
   // Opens an archive or a data directory, or each archive in a backup location, the oldest first.

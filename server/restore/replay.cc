@@ -36,7 +36,7 @@ struct LoggedSkipsAndVerdict {
 };
 
 Result<LoggedSkipsAndVerdict> find_skips_and_verdict(const History& history, raft::Index base,
-                                                     raft::Index target) {
+                                                     raft::Index target, uint32_t shard) {
   LoggedSkipsAndVerdict decisions;
   raft::Index read = base;
   if (base == target) return decisions;
@@ -60,8 +60,8 @@ Result<LoggedSkipsAndVerdict> find_skips_and_verdict(const History& history, raf
   if (walked)
     return Failure(
         fmt::format("a newer release is required to replay the log from entry {} onward", read));
-  return Failure(fmt::format("{}. To restore the data up to that point, use --before_index {}",
-                             walked.error().text, read + 1));
+  return Failure(fmt::format("{}. To restore the data up to that point, use {}",
+                             walked.error().text, before_index_flags(shard, read + 1)));
 }
 
 class Replay {
@@ -156,7 +156,7 @@ class Replay {
   std::string error_;
 };
 
-std::string why_unreachable(const History& history, raft::Index target) {
+std::string why_unreachable(const History& history, raft::Index target, uint32_t shard) {
   std::optional<raft::Index> base;
   for (const storage::ArchivedSnapshot& one : history.bases()) {
     if (one.id.index <= target) base = one.id.index;
@@ -169,9 +169,9 @@ std::string why_unreachable(const History& history, raft::Index target) {
                        history.bases().front().id.index);
   const raft::Index missing = history.last_contiguous_index(*base) + 1;
   return fmt::format(
-      "{}: {} entry {}. To restore the data up to that point, use --before_index {}", text,
+      "{}: {} entry {}. To restore the data up to that point, use {}", text,
       missing > history.end() ? "the log ends before" : "the log has a gap starting at", missing,
-      missing);
+      before_index_flags(shard, missing));
 }
 
 }  // namespace
@@ -197,14 +197,14 @@ Result<std::unique_ptr<OfflineState>> load_state(const storage::ArchivedSnapshot
   return state;
 }
 
-Result<OfflineReplayResult> replay_to(const History& history, raft::Index target) {
+Result<OfflineReplayResult> replay_to(const History& history, raft::Index target, uint32_t shard) {
   std::vector<std::string> problems = history.problems();
   bool reachable = false;
   for (auto base = history.bases().rbegin(); base != history.bases().rend(); ++base) {
     const raft::Index index = base->id.index;
     if (index > target || history.last_contiguous_index(index) < target) continue;
     reachable = true;
-    auto decisions = find_skips_and_verdict(history, index, target);
+    auto decisions = find_skips_and_verdict(history, index, target, shard);
     if (!decisions) {
       problems.push_back(decisions.error().text);
       break;
@@ -230,7 +230,7 @@ Result<OfflineReplayResult> replay_to(const History& history, raft::Index target
     history.release();
     return OfflineReplayResult{*std::move(state), replay.compared_index(), std::move(problems)};
   }
-  if (!reachable) problems.insert(problems.begin(), why_unreachable(history, target));
+  if (!reachable) problems.insert(problems.begin(), why_unreachable(history, target, shard));
   return Failure(fmt::format("{}", fmt::join(problems, ". ")));
 }
 

@@ -30,6 +30,7 @@ struct OfflineReplayResult {
 };
 
 // The error is a sentence for the operator.
-Result<OfflineReplayResult> replay_to(const History& history, raft::Index target);
+// `shard` is only for the error: see before_index_flags().
+Result<OfflineReplayResult> replay_to(const History& history, raft::Index target, uint32_t shard);
 
 }  // namespace raftkv::server

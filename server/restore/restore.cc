@@ -25,9 +25,9 @@ using Failure = std::unexpected<Error>;
 using RestoredFiles = Result<std::vector<RestoredFile>>;
 
 Result<raft::Index> find_target(const History& history, const RestoreArguments& call,
-                                std::optional<int64_t> until_us) {
+                                std::optional<int64_t> until_us, uint32_t shard) {
   Result<raft::Index> target = history.committed();
-  if (until_us) target = last_index_at_time(history, *until_us);
+  if (until_us) target = last_index_at_time(history, *until_us, shard);
   if (call.before_index != 0) target = call.before_index - 1;
   if (!target) return target;
   if (*target == 0) {
@@ -36,22 +36,22 @@ Result<raft::Index> find_target(const History& history, const RestoreArguments& 
     return Failure(fmt::format("{}", fmt::join(why, ". ")));
   }
   if (!until_us && call.before_index == 0 && !history.problems().empty()) {
-    return Failure(fmt::format(
-        "{}. Newer writes may be missing; to restore without them, use --before_index {}",
-        fmt::join(history.problems(), ". "), *target + 1));
+    return Failure(fmt::format("{}. Newer writes may be missing; to restore without them, use {}",
+                               fmt::join(history.problems(), ". "),
+                               before_index_flags(shard, *target + 1)));
   }
   if (!until_us && call.before_index == 0 && *target < history.end()) {
     return Failure(fmt::format(
         "log entries {} to {} are not marked as committed on this node, but they may contain "
-        "acknowledged writes. To restore without them, use --before_index {}. If the quorum is "
+        "acknowledged writes. To restore without them, use {}. If the quorum is "
         "permanently lost, see docs/operating/recovery.md to learn how to recover them",
-        *target + 1, history.end(), *target + 1));
+        *target + 1, history.end(), before_index_flags(shard, *target + 1)));
   }
   if (*target > history.committed() && *target <= history.end()) {
     return Failure(fmt::format(
         "log entries after index {} are not yet marked as committed on this node. Send a write to "
-        "the cluster to update the stored commit index and try again, or use --before_index {}",
-        history.committed(), history.committed() + 1));
+        "the cluster to update the stored commit index and try again, or use {}",
+        history.committed(), before_index_flags(shard, history.committed() + 1)));
   }
   return target;
 }
@@ -165,14 +165,15 @@ struct StagedFile {
 
   // Replays the archive, and writes the keys that its shard has served.
   Result<> replay(const History& history, const RestoreArguments& call,
-                  std::optional<int64_t> until_us) {
-    const auto target = find_target(history, call, until_us);
+                  std::optional<int64_t> until_us, uint32_t shard) {
+    const auto target = find_target(history, call, until_us, shard);
     if (!target) return Failure(target.error());
-    return stage(RAFTKV_TRY(load(history, *target)));
+    return stage(RAFTKV_TRY(load(history, *target, shard)));
   }
 
-  Result<std::unique_ptr<OfflineState>> load(const History& history, raft::Index target) {
-    auto replayed = replay_to(history, target);
+  Result<std::unique_ptr<OfflineState>> load(const History& history, raft::Index target,
+                                             uint32_t shard) {
+    auto replayed = replay_to(history, target, shard);
     if (!replayed) return Failure(replayed.error());
     const StateMachine& machine = replayed->state->machine;
     epoch_us = machine.unix_epoch() * 1000;
@@ -258,13 +259,10 @@ class ShardRestore {
     const uint32_t number = archive.shard.number;
     StagedFile& part = staged_.emplace_back(storage::shard_file_name(call_.out, number));
     RAFTKV_TRY(part.output.open());
-    if (const auto replayed = part.replay(*archive.shard.history, call_, until_us_); !replayed) {
+    if (const auto replayed = part.replay(*archive.shard.history, call_, until_us_, number);
+        !replayed) {
       if (replayed.error().code == ErrorCode::kIo) return replayed;
-      std::string text = replayed.error().text;
-      // An index is one of a single shard.
-      if (const size_t flag = text.find("--before_index"); flag != std::string::npos)
-        text.insert(flag, fmt::format("--shard {} ", number));
-      problems_[number] += ". " + text;
+      problems_[number] += ". " + replayed.error().text;
       if (archive.covers || !until_us_) warnings_.push_back(replayed.error().text);
       staged_.pop_back();
       return {};
@@ -404,7 +402,8 @@ class SlotRestore {
       // An archive that ends before that time may still have the newest state of a slot.
       const bool ends_before =
           until_us_ && !archive.periods.empty() && archive.periods.back().last.unix_us < *until_us_;
-      const auto end = find_target(history, call_, ends_before ? std::nullopt : until_us_);
+      const auto end =
+          find_target(history, call_, ends_before ? std::nullopt : until_us_, /*shard=*/0);
       if (end) ends.emplace_back(&archive.shard, *end);
       if (!end && (archive.covers || !until_us_)) return Failure(end.error());
     }
@@ -420,7 +419,7 @@ class SlotRestore {
 
   // Leaves `file` with a record that owns only the slots of `source`.
   Result<std::unique_ptr<OfflineState>> load(const SlotSource& source, StagedFile& file) {
-    auto state = RAFTKV_TRY(file.load(*source.archive->history, source.index));
+    auto state = RAFTKV_TRY(file.load(*source.archive->history, source.index, /*shard=*/0));
     // The slots were found without a look at the snapshot's checksum.
     if (!(source.slots - file.record.owned()).empty())
       return Failure(file.file.archive +
@@ -469,7 +468,7 @@ RestoredFiles restore_from(const std::vector<History>& all, const RestoreArgumen
       return ShardRestore(call, until_us).run(*chosen);
     history = chosen->front().shard.history;
   }
-  if (auto replayed = single.replay(*history, call, until_us); !replayed)
+  if (auto replayed = single.replay(*history, call, until_us, /*shard=*/0); !replayed)
     return Failure(replayed.error());
   if (call.shard == 1 && single.record.number > 1)
     return Failure(fmt::format("{} belongs to shard {}", history->path(), single.record.number));

@@ -158,7 +158,8 @@ Result<raft::Index> index_at_time_in_period(const History& history, const Restor
   return index;
 }
 
-std::string time_not_covered_error(const History& history, const Survey& found, int64_t unix_us) {
+std::string time_not_covered_error(const History& history, const Survey& found, int64_t unix_us,
+                                   uint32_t shard) {
   std::string text =
       fmt::format("{} has no restore point for {}", history.path(), time_text(unix_us));
   const auto& periods = found.periods;
@@ -166,9 +167,9 @@ std::string time_not_covered_error(const History& history, const Survey& found, 
       std::find_if(periods.rbegin(), periods.rend(),
                    [&](const RestorablePeriod& period) { return period.last.unix_us < unix_us; });
   if (before != periods.rend()) {
-    text += fmt::format(
-        ". The closest earlier restore point is {}; to restore it, use --before_index {}",
-        time_text(before->last.unix_us), before->last.index + 1);
+    text += fmt::format(". The closest earlier restore point is {}; to restore it, use {}",
+                        time_text(before->last.unix_us),
+                        before_index_flags(shard, before->last.index + 1));
   } else if (!periods.empty()) {
     text += ". The earliest restorable time is " + time_text(periods.front().first.unix_us);
   }
@@ -199,7 +200,7 @@ std::vector<TimeRange> common_times(
   return common;
 }
 
-Result<raft::Index> last_index_at_time(const History& history, int64_t unix_us) {
+Result<raft::Index> last_index_at_time(const History& history, int64_t unix_us, uint32_t shard) {
   const Survey found = survey(history, SurveyDepth::kTimes);
   std::vector<raft::Index> indexes;
   for (const RestorablePeriod& period : found.periods) {
@@ -207,12 +208,13 @@ Result<raft::Index> last_index_at_time(const History& history, int64_t unix_us) 
     const auto index = RAFTKV_TRY(index_at_time_in_period(history, period, unix_us));
     indexes.push_back(index);
   }
-  if (indexes.empty()) return std::unexpected(time_not_covered_error(history, found, unix_us));
+  if (indexes.empty())
+    return std::unexpected(time_not_covered_error(history, found, unix_us, shard));
   if (indexes.size() == 1) return indexes.front();
-  return std::unexpected(
-      fmt::format("{} is ambiguous, because the cluster's clock was set back: use --before_index "
-                  "{} for the first occurrence of this time, or {} for the last",
-                  time_text(unix_us), indexes.front() + 1, indexes.back() + 1));
+  return std::unexpected(fmt::format(
+      "{} is ambiguous, because the cluster's clock was set back: use {} "
+      "for the first occurrence of this time, or {} for the last",
+      time_text(unix_us), before_index_flags(shard, indexes.front() + 1), indexes.back() + 1));
 }
 
 }  // namespace raftkv::server

@@ -54,6 +54,7 @@ std::vector<TimeRange> common_times(
     const std::map<uint32_t, std::vector<RestorablePeriod>>& shards);
 
 // The last entry at or before that time. The error says what can be restored instead.
-Result<raft::Index> last_index_at_time(const History& history, int64_t unix_us);
+// `shard` is only for the error: see before_index_flags().
+Result<raft::Index> last_index_at_time(const History& history, int64_t unix_us, uint32_t shard);
 
 }  // namespace raftkv::server

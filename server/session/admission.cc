@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "base/shard/mover_frames.h"
+#include "base/text/reply_markers.h"
 #include "server/command/cluster/shard_command.h"
 #include "server/command/core/local_text.h"
 #include "server/command/pubsub/handlers.h"
@@ -32,9 +33,9 @@ bool may_use_disk_reserve(const CommandSpec& spec) {
 
 std::string request_too_large_error(size_t bytes, size_t limit) {
   return fmt::format(
-      "ERR the command is {} bytes long, which exceeds --max_entry_bytes={}; send smaller values "
+      "ERR the command is {} bytes long, which exceeds {}={}; send smaller values "
       "or increase the limit on every node",
-      bytes, limit);
+      bytes, kEntryTooLargeMarker, limit);
 }
 
 bool in_transaction(const ClientState& client) {

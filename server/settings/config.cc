@@ -33,31 +33,34 @@ bool is_plain_character(char c) {
 }
 
 // The addresses of a node without --cluster, from --listen and --peer_listen.
-Result<Member> addresses_from_listen(const Config& config) {
+ConfigResult<Member> addresses_from_listen(const Config& config) {
   const auto own =
       parse_address(config.unparsed.listen.empty() ? "127.0.0.1:7001" : config.unparsed.listen);
-  if (!own) return wrong("--listen: " + own.error().text);
+  if (!own) return bad_setting("listen", "--listen: " + own.error().text);
   if (config.unparsed.peer_listen.empty() && own->port > UINT16_MAX - kPeerPortOffset) {
-    return wrong(fmt::format(
-        "--listen={}: the default peer port (port + {}) exceeds 65535; specify --peer_listen",
-        config.unparsed.listen, kPeerPortOffset));
+    return bad_setting(
+        "listen",
+        fmt::format(
+            "--listen={}: the default peer port (port + {}) exceeds 65535; specify --peer_listen",
+            config.unparsed.listen, kPeerPortOffset));
   }
   Address peer{own->host, static_cast<uint16_t>(own->port + kPeerPortOffset)};
   if (!config.unparsed.peer_listen.empty()) {
     const auto given = parse_address(config.unparsed.peer_listen);
-    if (!given) return wrong("--peer_listen: " + given.error().text);
+    if (!given) return bad_setting("peer_listen", "--peer_listen: " + given.error().text);
     peer = *given;
   }
   return Member{config.node_id, own->host, own->port, peer.host, peer.port};
 }
 
-Result<Member> addresses_from_cluster(Config& config) {
+ConfigResult<Member> addresses_from_cluster(Config& config) {
   auto members = parse_cluster(config.unparsed.cluster);
-  if (!members) return wrong("--cluster: " + members.error().text);
+  if (!members) return bad_setting("cluster", "--cluster: " + members.error().text);
   config.members = std::move(*members);
   const auto self = std::ranges::find(config.members, config.node_id, &Member::id);
   if (self == config.members.end()) {
-    return wrong(
+    return bad_setting(
+        "node_id",
         fmt::format("--node_id={} is not listed in --cluster; specify the ID of a listed member, "
                     "or use --join instead of --cluster to add this node to a running cluster",
                     config.node_id));
@@ -65,13 +68,13 @@ Result<Member> addresses_from_cluster(Config& config) {
   Member own = *self;
   if (!config.unparsed.listen.empty()) {
     const auto listen = parse_address(config.unparsed.listen);
-    if (!listen) return wrong("--listen: " + listen.error().text);
+    if (!listen) return bad_setting("listen", "--listen: " + listen.error().text);
     own.client_host = listen->host;
     own.client_port = listen->port;
   }
   if (!config.unparsed.peer_listen.empty()) {
     const auto listen = parse_address(config.unparsed.peer_listen);
-    if (!listen) return wrong("--peer_listen: " + listen.error().text);
+    if (!listen) return bad_setting("peer_listen", "--peer_listen: " + listen.error().text);
     own.peer_host = listen->host;
     own.peer_port = listen->port;
   }
@@ -94,7 +97,7 @@ std::optional<std::string> join_error(const Config& config) {
   return std::nullopt;
 }
 
-Result<std::vector<CommandPosition>> parse_skip_command(std::string_view text) {
+ConfigResult<std::vector<CommandPosition>> parse_skip_command(std::string_view text) {
   std::vector<CommandPosition> commands;
   if (text.empty()) return commands;
   for (const std::string_view one : split_fields(text, ",")) {
@@ -102,24 +105,26 @@ Result<std::vector<CommandPosition>> parse_skip_command(std::string_view text) {
     CommandPosition& command = commands.emplace_back();
     if (parts.size() != 2 || !parse_number(parts[0], command.index) ||
         !parse_number(parts[1], command.ordinal) || command.index == 0 || command.ordinal == 0) {
-      return wrong(
+      return bad_setting(
+          "skip_command",
           fmt::format("--skip_command={} is invalid; expected INDEX:POSITION, two positive "
                       "integers as shown in the node's log",
                       one));
     }
   }
   if (commands.size() <= kSkippedCommandsMax) return commands;
-  return wrong(fmt::format("--skip_command lists {} commands; the maximum is {}", commands.size(),
-                           kSkippedCommandsMax));
+  return bad_setting("skip_command",
+                     fmt::format("--skip_command lists {} commands; the maximum is {}",
+                                 commands.size(), kSkippedCommandsMax));
 }
 
-Result<> set_http(Config& config) {
+ConfigResult<> set_http(Config& config) {
   if (config.unparsed.http_listen == "off") return {};
   if (!config.unparsed.http_listen.empty()) {
     const auto given = parse_address(config.unparsed.http_listen);
     if (!given)
-      return wrong("--http_listen: " + given.error().text +
-                   "; to disable HTTP, use --http_listen=off");
+      return bad_setting("http_listen", "--http_listen: " + given.error().text +
+                                            "; to disable HTTP, use --http_listen=off");
     config.http_host = given->host;
     config.http_port = given->port;
     config.http_required = true;
@@ -130,35 +135,37 @@ Result<> set_http(Config& config) {
   return {};
 }
 
-// Parses `text`, the value of `flag`; returns `default_value` if it is empty.
-Result<Address> parse_endpoint_or_default(std::string_view flag, const std::string& text,
-                                          const Address& default_value) {
+// Parses `text`, the value of `setting`; returns `default_value` if it is empty.
+ConfigResult<Address> parse_endpoint_or_default(std::string_view setting, const std::string& text,
+                                                const Address& default_value) {
   const auto given = text.empty() ? default_value : parse_address(text);
-  if (!given) return wrong(fmt::format("{}: {}", flag, given.error().text));
-  return given;
+  if (!given) return bad_setting(setting, fmt::format("--{}: {}", setting, given.error().text));
+  return *given;
 }
 
-Result<> set_sentinel(Config& config) {
+ConfigResult<> set_sentinel(Config& config) {
   const UnparsedSettings& texts = config.unparsed;
   SentinelOptions& options = config.sentinel;
   if (texts.sentinel_listen.empty()) return {};
   if (config.standalone_host.empty()) {
-    return wrong(
+    return bad_setting(
+        "sentinel_listen",
         "--sentinel_listen requires --standalone_listen, the address to which Sentinel clients are "
         "directed");
   }
   if (options.name.empty() || !std::ranges::all_of(options.name, is_plain_character)) {
-    return wrong("--sentinel_name must be a single word without commas, such as mymaster");
+    return bad_setting("sentinel_name",
+                       "--sentinel_name must be a single word without commas, such as mymaster");
   }
-  const auto listen = parse_endpoint_or_default("--sentinel_listen", texts.sentinel_listen, {});
-  if (!listen) return wrong(listen.error().text);
+  const auto listen = parse_endpoint_or_default("sentinel_listen", texts.sentinel_listen, {});
+  if (!listen) return std::unexpected(listen.error());
   const auto sentinel =
-      parse_endpoint_or_default("--sentinel_announce", texts.sentinel_announce, *listen);
-  if (!sentinel) return wrong(sentinel.error().text);
+      parse_endpoint_or_default("sentinel_announce", texts.sentinel_announce, *listen);
+  if (!sentinel) return std::unexpected(sentinel.error());
   const auto standalone =
-      parse_endpoint_or_default("--standalone_announce", texts.standalone_announce,
+      parse_endpoint_or_default("standalone_announce", texts.standalone_announce,
                                 {config.standalone_host, config.standalone_port});
-  if (!standalone) return wrong(standalone.error().text);
+  if (!standalone) return std::unexpected(standalone.error());
   config.sentinel_host = listen->host;
   config.sentinel_port = listen->port;
   options.sentinel = *sentinel;
@@ -171,11 +178,11 @@ Result<> set_sentinel(Config& config) {
   return {};
 }
 
-Result<> set_addresses(Config& config) {
-  if (auto error = join_error(config)) return wrong(*error);
+ConfigResult<> set_addresses(Config& config) {
+  if (auto error = join_error(config)) return bad_setting("join", *error);
   const auto own = config.unparsed.cluster.empty() ? addresses_from_listen(config)
                                                    : addresses_from_cluster(config);
-  if (!own) return wrong(own.error().text);
+  if (!own) return std::unexpected(own.error());
   if (config.unparsed.cluster.empty() && !config.may_join()) config.members = {*own};
   config.listen_host = own->client_host;
   config.listen_port = own->client_port;
@@ -183,21 +190,24 @@ Result<> set_addresses(Config& config) {
   config.peer_port = own->peer_port;
   if (config.unparsed.standalone_listen.empty()) return {};
   const auto standalone = parse_address(config.unparsed.standalone_listen);
-  if (!standalone) return wrong("--standalone_listen: " + standalone.error().text);
+  if (!standalone)
+    return bad_setting("standalone_listen", "--standalone_listen: " + standalone.error().text);
   config.standalone_host = standalone->host;
   config.standalone_port = standalone->port;
   return {};
 }
 
 // Parses the settings one by one, and sets the fields that depend on one setting only.
-Result<> parse_independent_settings(Config& config) {
+ConfigResult<> parse_independent_settings(Config& config) {
   for (const SettingSpec& spec : setting_table()) {
     const std::string text = config.given.text(spec);
     const auto value = parse_setting(spec, text);
-    if (!value) return wrong(fmt::format("--{}={}: {}", spec.name, text, value.error().text));
+    if (!value)
+      return bad_setting(spec.name,
+                         fmt::format("--{}={}: {}", spec.name, text, value.error().text));
     if (!within_limits(spec, *value)) {
-      return wrong(fmt::format("--{}={} is out of range; specify a value {}", spec.name, text,
-                               limits_text(spec)));
+      return bad_setting(spec.name, fmt::format("--{}={} is out of range; specify a value {}",
+                                                spec.name, text, limits_text(spec)));
     }
     set_setting(spec, *value, config);
   }
@@ -270,23 +280,37 @@ void derive_options(Config& config) {
 
 }  // namespace
 
-std::optional<std::string> find_conflict(const Config& config) {
+std::optional<ConfigError> find_conflict(const Config& config) {
   const raft::Options& raft = config.replica.raft;
   if (raft.election_timeout_us < 3 * raft.heartbeat_us) {
-    return fmt::format(
-        "--heartbeat_ms={} is too high for --election_timeout_ms={}: the timeout must be at least "
-        "3 times the heartbeat interval; decrease --heartbeat_ms, or increase "
-        "--election_timeout_ms to at least {}",
-        raft.heartbeat_us / 1000, raft.election_timeout_us / 1000, 3 * raft.heartbeat_us / 1000);
+    return ConfigError{
+        "heartbeat_ms",
+        fmt::format("--heartbeat_ms={} is too high for --election_timeout_ms={}: the timeout must "
+                    "be at least "
+                    "3 times the heartbeat interval; decrease --heartbeat_ms, or increase "
+                    "--election_timeout_ms to at least {}",
+                    raft.heartbeat_us / 1000, raft.election_timeout_us / 1000,
+                    3 * raft.heartbeat_us / 1000)};
   }
   if (config.replica.read_mode == ReadMode::kLease &&
       config.replica.lease_us > raft.election_timeout_us) {
-    return fmt::format(
-        "--lease_ms={} exceeds --election_timeout_ms={}; decrease --lease_ms or increase "
-        "--election_timeout_ms",
-        config.replica.lease_us / 1000, raft.election_timeout_us / 1000);
+    return ConfigError{
+        "lease_ms",
+        fmt::format(
+            "--lease_ms={} exceeds --election_timeout_ms={}; decrease --lease_ms or increase "
+            "--election_timeout_ms",
+            config.replica.lease_us / 1000, raft.election_timeout_us / 1000)};
   }
-  return config.tls.validate();
+  if (config.tls.mode == TlsMode::kOff) return std::nullopt;
+  if (config.tls.cert_file.empty() || config.tls.key_file.empty()) {
+    return ConfigError{"tls", "--tls requires --tls_cert_file and --tls_key_file"};
+  }
+  if (config.tls.auth_clients != tls::Verify::kNo && config.tls.ca_cert_file.empty()) {
+    return ConfigError{"tls_auth_clients",
+                       "--tls_auth_clients requires a CA to verify client certificates; specify "
+                       "--tls_ca_cert_file, or use --tls_auth_clients=no"};
+  }
+  return std::nullopt;
 }
 
 Result<std::vector<Member>> parse_cluster(std::string_view text) {
@@ -323,26 +347,28 @@ Result<std::vector<Member>> parse_cluster(std::string_view text) {
   return members;
 }
 
-Result<Config> make_config(GivenSettings given) {
+ConfigResult<Config> make_config(GivenSettings given) {
   Config config;
   config.given = std::move(given);
-  if (auto set = parse_independent_settings(config); !set) return wrong(set.error().text);
+  RAFTKV_TRY(parse_independent_settings(config));
   RAFTKV_TRY(plan_redis_start(config));
-  if (auto conflict = find_conflict(config)) return wrong(*conflict);
-  if (config.data_dir.empty()) return wrong("--data_dir is empty; specify a directory");
-  if (auto set = set_addresses(config); !set) return wrong(set.error().text);
-  if (auto set = set_name(config); !set) return wrong(set.error().text);
-  if (auto set = set_sentinel(config); !set) return wrong(set.error().text);
-  if (auto set = set_http(config); !set) return wrong(set.error().text);
-  if (auto error = shard_id_error(config.shard_id)) return wrong(*error);
+  if (auto conflict = find_conflict(config)) return std::unexpected(*conflict);
+  if (config.data_dir.empty())
+    return bad_setting("data_dir", "--data_dir is empty; specify a directory");
+  RAFTKV_TRY(set_addresses(config));
+  RAFTKV_TRY(set_name(config));
+  RAFTKV_TRY(set_sentinel(config));
+  RAFTKV_TRY(set_http(config));
+  if (auto error = shard_id_error(config.shard_id)) return bad_setting("shard_id", *error);
   if (config.cluster_name.size() > kGivenClusterNameBytesMax ||
       !std::ranges::all_of(config.cluster_name, is_plain_character)) {
-    return wrong(
+    return bad_setting(
+        "cluster_name",
         fmt::format("--cluster_name must be a single word of at most {} characters, without commas",
                     kGivenClusterNameBytesMax));
   }
   const auto skip_command = parse_skip_command(config.unparsed.skip_command);
-  if (!skip_command) return wrong(skip_command.error().text);
+  if (!skip_command) return std::unexpected(skip_command.error());
   config.replica.skip_commands = *skip_command;
   derive_options(config);
   return config;

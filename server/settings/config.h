@@ -15,6 +15,7 @@
 #include "server/peer/peer_options.h"
 #include "server/replica/replica.h"
 #include "server/sentinel/sentinel_options.h"
+#include "server/settings/config_error.h"
 #include "server/settings/given_settings.h"
 #include "server/settings/redis_start.h"
 #include "server/settings/setting_table.h"
@@ -108,12 +109,12 @@ inline constexpr uint16_t kPeerPortOffset = 10'000;
 inline constexpr uint16_t kHttpPortOffset = 1'000;
 
 // The error is one line: which setting, what is wrong with it and what would be right.
-Result<Config> make_config(GivenSettings given);
+ConfigResult<Config> make_config(GivenSettings given);
 
 // Parses "1@127.0.0.1:7001@127.0.0.1:17001,2@..." into members, sorted by id.
 Result<std::vector<Member>> parse_cluster(std::string_view text);
 
 // Returns an error if two settings contradict each other.
-std::optional<std::string> find_conflict(const Config& config);
+std::optional<ConfigError> find_conflict(const Config& config);
 
 }  // namespace raftkv::server

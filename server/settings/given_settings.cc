@@ -315,13 +315,11 @@ std::string GivenSettings::text(const SettingSpec& spec) const {
   return std::to_string(bytes / small_machine_divisor(usable_memory()));
 }
 
-std::string GivenSettings::with_location(const std::string& error) const {
-  if (!error.starts_with("--")) return error;
-  const std::string name = error.substr(2, error.find_first_of("=: ") - 2);
-  if (locations_.contains(name)) return locations_.at(name) + error;
-  const auto line = lines_.find(name);
-  if (line == lines_.end()) return error;
-  return fmt::format("{}:{}: {}", file_, line->second.number, error);
+std::string GivenSettings::with_location(const ConfigError& error) const {
+  if (locations_.contains(error.setting)) return locations_.at(error.setting) + error.text;
+  const auto line = lines_.find(error.setting);
+  if (line == lines_.end()) return error.text;
+  return fmt::format("{}:{}: {}", file_, line->second.number, error.text);
 }
 
 std::vector<std::string> GivenSettings::changed_since(const GivenSettings& before) const {

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "base/error.h"
+#include "server/settings/config_error.h"
 #include "server/settings/redis_arguments.h"
 #include "server/settings/setting_table.h"
 
@@ -43,9 +44,8 @@ class GivenSettings {
   // true in the image.
   bool is_redis_style() const { return redis_.used || !has_own_flags_ || !image_flags_.empty(); }
   const std::string& file() const { return file_; }  // empty: none
-  // Adds the file and the line number to an error that begins with "--name", if the value of that
-  // setting comes from the file.
-  std::string with_location(const std::string& error) const;
+  // The error's text, preceded by the file and line number if its setting comes from a file.
+  std::string with_location(const ConfigError& error) const;
   // The names of the settings that the file has changed, added or removed since `before`.
   std::vector<std::string> changed_since(const GivenSettings& before) const;
 

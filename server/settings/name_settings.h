@@ -5,8 +5,8 @@
 #include <cstdint>
 #include <string>
 
-#include "base/error.h"
 #include "server/settings/config.h"
+#include "server/settings/config_error.h"
 
 namespace raftkv::server {
 
@@ -16,7 +16,7 @@ inline constexpr uint64_t kProvisionalId = 999'999;
 
 // Call this after the addresses to listen on are set. Sets Config::announced and Config::peers, and
 // with a name also Config::node_id, which it reads from the data directory. The error is one line.
-Result<> set_name(Config& config);
+ConfigResult<> set_name(Config& config);
 
 // Returns why `bootstrap` forbids founding a cluster at Unix time `now_s`; empty if it allows it.
 std::string why_bootstrap_is_denied(const std::string& bootstrap, uint64_t now_s);

@@ -59,19 +59,22 @@ void plan_redis_listeners(Config& config, bool opens_default_port) {
 
 // Closes the ports that the user has not asked for. They would bypass `bind` and `port 0`, and
 // collide with those of other instances.
-Result<> close_default_ports(Config& config) {
+ConfigResult<> close_default_ports(Config& config) {
   const GivenSettings& given = config.given;
   UnparsedSettings& texts = config.unparsed;
   RedisStart& start = config.redis;
   if (given.has("standalone_listen")) {
-    return wrong("--standalone_listen cannot be combined with port, tls-port or bind; remove it");
+    return bad_setting(
+        "standalone_listen",
+        "--standalone_listen cannot be combined with port, tls-port or bind; remove it");
   }
   if (!given.has("http_listen")) texts.http_listen = "off";
   if (!given.has("peer_listen")) texts.peer_listen.clear();
   if (!given.has("listen")) texts.listen.clear();
   if (given.has("listen") || given.has("cluster")) return {};
   if (given.has("cluster_secret_file") || given.has("peer_listen")) {
-    return wrong(
+    return bad_setting(
+        "",
         "with port, tls-port or bind, a node opens no other ports by default; to let it have "
         "peers, add --listen=HOST:7001");
   }
@@ -82,18 +85,19 @@ Result<> close_default_ports(Config& config) {
     texts.listen = format_host_port(listeners.front().host, listeners.front().port);
     texts.peer_listen = "127.0.0.1:17001";
   } else if (config.unix_socket.empty()) {
-    return wrong("the node would not listen anywhere; set port, tls-port or unixsocket");
+    return bad_setting("", "the node would not listen anywhere; set port, tls-port or unixsocket");
   }
   return {};
 }
 
 }  // namespace
 
-Result<> plan_redis_start(Config& config) {
+ConfigResult<> plan_redis_start(Config& config) {
   const GivenSettings& given = config.given;
   const RedisOptions& redis = given.redis();
   if (!redis.users.empty() && !config.acl_file.empty()) {
-    return wrong("--aclfile cannot be combined with 'user' directives; move them into that file");
+    return bad_setting(
+        "aclfile", "--aclfile cannot be combined with 'user' directives; move them into that file");
   }
   const bool marked = ::access((config.data_dir + kRedisStyleMarker).c_str(), F_OK) == 0;
   const bool managed = given.has("data_dir") || given.has("cluster") || config.may_join() ||

@@ -4,8 +4,8 @@
 
 #include <vector>
 
-#include "base/error.h"
 #include "server/net/sockets.h"
+#include "server/settings/config_error.h"
 
 namespace raftkv::server {
 
@@ -24,6 +24,6 @@ struct RedisStart {
 
 // Sets `config.redis`, and adjusts the settings that depend on it. Call this before the addresses
 // are parsed. It reads the data directory, but changes no file.
-Result<> plan_redis_start(Config& config);
+ConfigResult<> plan_redis_start(Config& config);
 
 }  // namespace raftkv::server

@@ -9,6 +9,7 @@
 #include <cstdlib>
 #include <filesystem>
 #include <sstream>
+#include <utility>
 
 #include "base/parse_number.h"
 #include "storage/disk/file_error.h"
@@ -148,7 +149,25 @@ Location Location::parent() const {
   return with_path(std::filesystem::path(is_remote() ? path_ : canonical_text()).parent_path());
 }
 
-Result<std::string> Location::rclone(std::string_view verb, std::vector<std::string> arguments,
+std::string_view Location::verb(Operation operation) {
+  switch (operation) {
+    case Operation::kUse:
+      return "use";
+    case Operation::kList:
+      return "list";
+    case Operation::kRead:
+      return "read";
+    case Operation::kWrite:
+      return "write to";
+    case Operation::kRename:
+      return "rename a file in";
+    case Operation::kRemove:
+      return "remove files from";
+  }
+  std::unreachable();
+}
+
+Result<std::string> Location::rclone(Operation operation, std::vector<std::string> arguments,
                                      std::string_view input) const {
   arguments.insert(arguments.begin(), {"rclone", "--quiet", "--log-format="});
   auto result = RAFTKV_TRY(run_program({.arguments = std::move(arguments),
@@ -163,8 +182,9 @@ Result<std::string> Location::rclone(std::string_view verb, std::vector<std::str
             " is a remote location, so rclone must be installed and in PATH (apt install rclone). "
             "If you meant a directory with ':' in its name, prefix it with ./");
   }
-  const bool is_lost = result.exit_code == kRcloneDirectoryNotFound ||
-                       (verb == "read" && reports_damage(result.errors, remote_ != kS3Remote));
+  const bool is_lost =
+      result.exit_code == kRcloneDirectoryNotFound ||
+      (operation == Operation::kRead && reports_damage(result.errors, remote_ != kS3Remote));
   std::string why = last_rclone_message(std::move(result.errors));
   const std::string shown = text_.substr(0, text_.size() - path_.size());
   for (size_t at = 0; (at = why.find(remote_, at)) != std::string::npos; at += shown.size()) {
@@ -172,11 +192,11 @@ Result<std::string> Location::rclone(std::string_view verb, std::vector<std::str
   }
   if (why.empty()) why = fmt::format("exit code {}", result.exit_code);
   return make_error(is_lost ? ErrorCode::kCorruption : ErrorCode::kIo,
-                    fmt::format("could not {} {}: rclone: {}", verb, text_, why));
+                    fmt::format("could not {} {}: rclone: {}", verb(operation), text_, why));
 }
 
 Result<> Location::check_program() const {
-  const auto ran = is_remote() ? rclone("use", {"version"}) : "";
+  const auto ran = is_remote() ? rclone(Operation::kUse, {"version"}) : "";
   return ran || ran.error().code != ErrorCode::kRefused ? Result<>() : without_value(ran);
 }
 
@@ -200,7 +220,8 @@ Result<std::vector<StoredFile>> Location::list_directory() const {
 Result<std::vector<StoredFile>> Location::list() const {
   if (!is_remote()) return list_directory();
   // The server's time comes with the listing; rclone's own would cost a request for each file.
-  const auto lines = rclone("list", {"lsf", "--format=stp", "--use-server-modtime", rclone_path()});
+  const auto lines =
+      rclone(Operation::kList, {"lsf", "--format=stp", "--use-server-modtime", rclone_path()});
   std::vector<StoredFile> files;
   if (!lines && lines.error().code == ErrorCode::kCorruption) return files;
   if (!lines) return std::unexpected(lines.error());
@@ -218,13 +239,13 @@ Result<std::vector<StoredFile>> Location::list() const {
 Result<> Location::write(std::string_view name, std::string_view content) const {
   const std::string file = (*this / name).rclone_path();
   if (!is_remote()) return replace_file(file, content, S_IRUSR | S_IWUSR);
-  return without_value(rclone("write to", {"rcat", file}, content));
+  return without_value(rclone(Operation::kWrite, {"rcat", file}, content));
 }
 
 Result<> Location::rename(std::string_view from, std::string_view to) const {
   const std::string source = (*this / from).rclone_path();
   const std::string target = (*this / to).rclone_path();
-  if (is_remote()) return without_value(rclone("rename a file in", {"moveto", source, target}));
+  if (is_remote()) return without_value(rclone(Operation::kRename, {"moveto", source, target}));
   if (::rename(source.c_str(), target.c_str()) != 0) return file_operation_error("rename", source);
   return sync_directory(path_);
 }
@@ -232,8 +253,7 @@ Result<> Location::rename(std::string_view from, std::string_view to) const {
 Result<> Location::remove(std::span<const std::string> names) const {
   if (names.empty()) return {};
   if (is_remote()) {
-    return without_value(rclone("remove files from",
-                                {"delete", "--files-from-raw=-", rclone_path()},
+    return without_value(rclone(Operation::kRemove, {"delete", "--files-from-raw=-", rclone_path()},
                                 fmt::format("{}\n", fmt::join(names, "\n"))));
   }
   for (const std::string& name : names) {
@@ -246,20 +266,21 @@ Result<> Location::remove(std::span<const std::string> names) const {
 Result<> Location::upload(const std::string& path) const {
   const Location target = *this / std::filesystem::path(path).filename().string();
   return without_value(rclone(
-      "write to",
+      Operation::kWrite,
       {"copyto", "--no-check-dest", directory(path).canonical_text(), target.rclone_path()}));
 }
 
 Result<> Location::download(std::span<const std::string> names, const std::string& to) const {
   if (names.empty()) return {};
-  return without_value(rclone("read",
+  return without_value(rclone(Operation::kRead,
                               {"copy", "--files-from-raw=-", "--no-traverse", "--no-check-dest",
                                rclone_path(), directory(to).canonical_text()},
                               fmt::format("{}\n", fmt::join(names, "\n"))));
 }
 
 Result<std::string> Location::read_start(std::string_view name, size_t bytes) const {
-  return rclone("read", {"cat", fmt::format("--head={}", bytes), (*this / name).rclone_path()});
+  return rclone(Operation::kRead,
+                {"cat", fmt::format("--head={}", bytes), (*this / name).rclone_path()});
 }
 
 }  // namespace raftkv::storage

@@ -53,13 +53,16 @@ class Location {
   [[nodiscard]] Result<std::string> read_start(std::string_view name, size_t bytes) const;
 
  private:
+  enum class Operation : uint8_t { kUse, kList, kRead, kWrite, kRename, kRemove };
+
   Location(std::string text, std::string remote, std::string path)
       : text_(std::move(text)), remote_(std::move(remote)), path_(std::move(path)) {}
 
   std::string rclone_path() const { return remote_ + path_; }
   Location with_path(std::string path) const;
   Result<std::vector<StoredFile>> list_directory() const;
-  Result<std::string> rclone(std::string_view verb, std::vector<std::string> arguments,
+  static std::string_view verb(Operation operation);  // for error messages
+  Result<std::string> rclone(Operation operation, std::vector<std::string> arguments,
                              std::string_view input = "") const;
 
   std::string text_;    // ends with path_

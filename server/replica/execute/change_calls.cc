@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "base/printable_key.h"
+#include "base/text/reply_markers.h"
 #include "server/command/acl/user.h"
 #include "server/command/admin/changes_command.h"
 #include "server/command/connection/access.h"
@@ -176,11 +177,11 @@ size_t Item::append_change_events() {
 void Item::run_on_change_stream(const ChangeRule& rule, const CommandSpec& spec, Args args) {
   const size_t limit = consensus_.options().command_bytes_max;
   if (ceiling_ && records_.size() + encoded_size(args) > limit) {
-    stop(fmt::format(
-        "ERR the command and its events for the change stream {} would exceed "
-        "--max_entry_bytes={}. No changes were made; split the command or increase the limit on "
-        "every node",
-        printable_key(rule.stream), limit));
+    stop(
+        fmt::format("ERR the command and its events for the change stream {} would exceed "
+                    "{}={}. No changes were made; split the command or increase the limit on "
+                    "every node",
+                    printable_key(rule.stream), kEntryTooLargeMarker, limit));
   }
   if (stopped()) return;
   const MemoryClass of_commands = memory_class_;

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "base/printable_key.h"
+#include "base/text/reply_markers.h"
 #include "storage/data/type/hash.h"
 #include "storage/data/type/json.h"
 
@@ -99,9 +100,9 @@ void ChangeWriter::write(const StreamChanges& changes, bool of_client) {
   if (blocked && of_client &&
       (changes.writes || (!changes.keys.empty() && item_.change_streams_overflow()))) {
     return item_.stop(fmt::format(
-        "OOM the change stream {} is full; its consumer groups must acknowledge older events "
+        "{} {} is full; its consumer groups must acknowledge older events "
         "first. No changes were made. Run 'raftkv-cli changes list' to find the slowest group",
-        printable_key(rule_.stream)));
+        kChangeStreamFullMarker, printable_key(rule_.stream)));
   }
   size_t left = changes.keys.size();
   if (changes.flushes) {

@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/text/reply_markers.h"
 #include "server/command/acl/changes.h"
 #include "server/command/connection/access.h"
 #include "server/command/core/local_text.h"
@@ -33,9 +34,9 @@ std::string time_ceiling_error(uint64_t limit_us) {
 
 std::string entry_too_large_error(size_t limit) {
   return fmt::format(
-      "ERR the command's log entry would exceed --max_entry_bytes={}. No changes were made; split "
+      "ERR the command's log entry would exceed {}={}. No changes were made; split "
       "the command or increase the limit on every node",
-      limit);
+      kEntryTooLargeMarker, limit);
 }
 
 std::string read_only_error(std::string_view source) {

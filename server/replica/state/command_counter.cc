@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <string>
 
+#include "base/text/reply_markers.h"
+
 namespace raftkv::server {
 namespace {
 
@@ -56,7 +58,8 @@ void CommandCounter::count_error(std::string_view reply) {
     it = stats_.errors.emplace(fits ? printable(code) : "OTHER", 0).first;
   }
   ++it->second;
-  if (code == "OOM" && !reply.starts_with("-OOM the change stream ")) ++stats_.memory_refusals;
+  if (code == "OOM" && !reply.substr(1).starts_with(kChangeStreamFullMarker))
+    ++stats_.memory_refusals;
 }
 
 }  // namespace raftkv::server

@@ -54,7 +54,7 @@ TEST_F(GivenSettingsTest, TheFileSetsWhatTheCommandLineDoesNot) {
   EXPECT_EQ(text(*given, "timeout"), "9");
   EXPECT_EQ(text(*given, "databases"), "16");
   const auto config = make_config(*given);
-  ASSERT_TRUE(config) << config.error();
+  ASSERT_TRUE(config) << config.error().text;
   EXPECT_EQ(config->replica.command_bytes_max, size_t{64} << 20);
   EXPECT_FALSE(config->clients.protected_mode);
 }
@@ -133,10 +133,13 @@ TEST_F(GivenSettingsTest, AWrongCommandLineGetsASuggestion) {
 TEST_F(GivenSettingsTest, AnErrorAboutAValueNamesItsLocation) {
   const auto given = GivenSettings::read({write("\ntimeout = 5\nmaxclients = 0"), "--timeout=6"});
   ASSERT_TRUE(given);
-  EXPECT_EQ(given->with_location("--maxclients=0 is too few"),
+  EXPECT_EQ(given->with_location({"maxclients", "--maxclients=0 is too few"}),
             path_ + ":3: --maxclients=0 is too few");
-  EXPECT_EQ(given->with_location("--timeout=6 is odd"), "--timeout=6 is odd");
-  EXPECT_EQ(given->with_location("the disk is full"), "the disk is full");
+  EXPECT_EQ(given->with_location({"timeout", "--timeout=6 is odd"}), "--timeout=6 is odd");
+  EXPECT_EQ(given->with_location({"", "the disk is full"}), "the disk is full");
+  const auto config = make_config(*given);
+  ASSERT_FALSE(config);
+  EXPECT_EQ(config.error().setting, "maxclients");
 }
 
 TEST_F(GivenSettingsTest, ReadAgainItReportsWhatHasChanged) {

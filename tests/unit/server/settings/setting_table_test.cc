@@ -18,7 +18,9 @@ using ::testing::HasSubstr;
 Result<Config> config_of(std::vector<std::string> arguments) {
   auto given = GivenSettings::read(std::move(arguments));
   if (!given) return std::unexpected(given.error());
-  return make_config(std::move(*given));
+  auto config = make_config(std::move(*given));
+  if (!config) return std::unexpected(config.error().text);
+  return *std::move(config);
 }
 
 TEST(SettingTable, EachDefaultValueIsOneThatMayBeGiven) {
