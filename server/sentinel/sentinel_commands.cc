@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "server/command/core/describe.h"
+#include "server/command/core/doc_args.h"
 #include "server/command/core/local_text.h"
 #include "server/command/pubsub/handlers.h"
 #include "server/sentinel/sentinel_replies.h"

@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "server/command/args/arg_reader.h"
+#include "server/command/core/doc_args.h"
 #include "server/command/core/families.h"
 #include "server/command/core/host.h"
 #include "server/command/core/local_text.h"

@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include "base/parse_number.h"
+#include "server/command/core/doc_args.h"
 #include "server/command/core/families.h"
 #include "server/command/core/host.h"
 #include "server/command/core/local_text.h"

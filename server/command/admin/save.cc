@@ -1,5 +1,6 @@
 // BGSAVE, SAVE, LASTSAVE: a node's own snapshots, which correspond to Redis's RDB files.
 
+#include "server/command/core/doc_args.h"
 #include "server/command/core/host.h"
 #include "server/command/core/local_text.h"
 #include "server/command/info/info.h"

@@ -8,6 +8,7 @@
 #include "server/command/cluster/cluster_view.h"
 #include "server/command/config/config_command.h"
 #include "server/command/config/one_node.h"
+#include "server/command/core/doc_args.h"
 #include "server/command/core/host.h"
 #include "server/command/core/local_text.h"
 #include "server/command/info/info.h"

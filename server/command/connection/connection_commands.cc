@@ -5,6 +5,7 @@
 #include "server/command/args/arg_reader.h"
 #include "server/command/connection/client_command.h"
 #include "server/command/connection/connection_commands.h"
+#include "server/command/core/doc_args.h"
 #include "server/command/core/host.h"
 #include "server/command/core/local_text.h"
 #include "server/command/core/modules.h"

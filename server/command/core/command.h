@@ -13,7 +13,6 @@
 
 #include "base/shard/slots.h"
 #include "resp/reply_writer.h"
-#include "server/command/args/arg_doc.h"
 #include "server/command/core/key_events.h"
 #include "server/command/core/key_spec.h"
 #include "storage/data/databases.h"
@@ -195,6 +194,37 @@ enum CommandFlag : CommandFlags {
   // In @fast, for the command of a module (modules.h). Otherwise that is in neither @fast nor
   // @slow.
   kFastCategory = CommandFlags{1} << 49,
+};
+
+enum class ArgType : uint8_t {
+  kKey,
+  kString,
+  kInteger,
+  kDouble,
+  kUnixTime,
+  kPattern,
+  kPureToken,
+  kOneOf,
+  kBlock
+};
+
+// An argument in COMMAND DOCS, from which redis-cli builds its hints. doc_args.h has the builders.
+struct ArgDoc {
+  enum : uint32_t { kOptional = 1, kMultiple = 2, kMultipleToken = 4 };
+
+  constexpr ArgDoc optional() const { return with(kOptional); }
+  constexpr ArgDoc multiple() const { return with(kMultiple); }
+  // The token is repeated before each of the multiple values.
+  constexpr ArgDoc multiple_token() const { return with(kMultipleToken); }
+
+  const char* name;
+  ArgType type;
+  const char* token = nullptr;  // the keyword before the value, such as "EX"
+  uint32_t flags = 0;
+  std::span<const ArgDoc> children = {};  // of kOneOf and kBlock
+
+ private:
+  constexpr ArgDoc with(uint32_t flag) const { return {name, type, token, flags | flag, children}; }
 };
 
 // What a command does with scripts and libraries. These commands have no handlers on the keyspace:

@@ -56,6 +56,30 @@ std::vector<std::string_view> set_bit_names(uint64_t bits, std::span<const Named
   return result;
 }
 
+constexpr const char* arg_type_name(ArgType type) {
+  switch (type) {
+    case ArgType::kKey:
+      return "key";
+    case ArgType::kString:
+      return "string";
+    case ArgType::kInteger:
+      return "integer";
+    case ArgType::kDouble:
+      return "double";
+    case ArgType::kUnixTime:
+      return "unix-time";
+    case ArgType::kPattern:
+      return "pattern";
+    case ArgType::kPureToken:
+      return "pure-token";
+    case ArgType::kOneOf:
+      return "oneof";
+    case ArgType::kBlock:
+      return "block";
+  }
+  std::unreachable();
+}
+
 void reply_statuses(resp::ReplyWriter& reply, const std::vector<std::string_view>& names) {
   reply.set(names.size());
   for (const std::string_view name : names) reply.simple(name);

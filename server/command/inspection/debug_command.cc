@@ -8,6 +8,7 @@
 
 #include "server/command/args/args.h"
 #include "server/command/config/config_command.h"
+#include "server/command/core/doc_args.h"
 #include "server/command/core/families.h"
 #include "server/command/core/subcommand_text.h"
 #include "storage/snapshot/rdb/rdb_payload.h"
