@@ -187,6 +187,10 @@ class Keyspace {
   TimeMs earliest_expiry() const;
   // An entry with the earliest expiry that comes after `time`, null if there is none.
   const Entry* expiring_after(TimeMs time) const;
+  // Visits about `count` > 0 keys with a TTL, spread evenly over the `window` keys that expire
+  // first. O(window). The caller provides a random number.
+  void sample_expiring(size_t count, size_t window, uint64_t random,
+                       const std::function<void(const Entry&)>& visit) const;
 
   // Deletes the fields of hashes that are due at `now`, in at most `limit` steps, and returns the
   // number of steps. A step deletes one field, or a key whose fields are all due. `on_expired` is

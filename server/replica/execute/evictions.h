@@ -28,7 +28,7 @@ class Evictions {
   void make_room(Item& item, size_t used_before);
   // Aborts a batch of imported slots with OOM if it leaves the shard's own clients too little room.
   void limit_import(Item& item, size_t used_before);
-  // Evicts keys for about a millisecond, towards bringing the data back under `maxmemory`.
+  // Evicts a limited number of keys, towards bringing the data back under `maxmemory`.
   void evict_excess(Item& item);
 
  private:

@@ -1,6 +1,8 @@
 #include "server/replica/memory/evictor.h"
 
 #include <algorithm>
+#include <cstdlib>
+#include <functional>
 #include <utility>
 
 namespace raftkv::server {
@@ -11,12 +13,17 @@ using Keys = EvictionPolicy::Keys;
 using Order = EvictionPolicy::Order;
 
 constexpr size_t kPoolMax = 16;
-// The most samples for one choice. More would delay the loop, and not improve the choice.
+// The most samples of one database. More would delay the loop, and not improve the choice.
 constexpr size_t kSamplesMax = 64;
-// If few keys have a TTL, this bounds the keys that are visited for one sample.
-constexpr size_t kVisitsPerSample = 16;
+// If few keys have a TTL, these bound the search for them in the hash table and the expiry index.
+constexpr size_t kVisitsPerSample = 64;
+constexpr size_t kExpiryWindow = 16'384;
 // How often to sample for one eviction. The sampled keys may all be spared or expired.
-constexpr int kDrawsMax = 16;
+constexpr size_t kSamplingRounds = 16;
+// See sample_promising_databases().
+constexpr size_t kDatabasesPerRanking = 8;
+constexpr uint64_t kFavoredRounds = 16;
+constexpr data::TimeMs kHistoryMs = 1000;
 
 size_t evictable_key_count(const Keyspace& keyspace, const EvictionPolicy& policy) {
   return policy.keys == Keys::kAll ? keyspace.size() : keyspace.size_with_expiry();
@@ -63,7 +70,8 @@ Evictor::Score Evictor::score_of(const data::Entry& entry, data::TimeMs now) con
   switch (state_.settings().eviction.policy.order) {
     case Order::kLru:
     case Order::kLrm:
-      return meter.idle_seconds(data::access_of(entry), now);
+      // Unlike the idle time, the time of the last access is comparable with earlier samples.
+      return meter.idle_seconds(data::access_of(entry), now) - now / 1000;
     case Order::kLfu:
       return -Score{meter.frequency(data::access_of(entry), now)};
     case Order::kShortestTtl:
@@ -74,61 +82,95 @@ Evictor::Score Evictor::score_of(const data::Entry& entry, data::TimeMs now) con
   return 0;
 }
 
-// Picks a random database, weighted by its evictable keys, so that each key has the same chance.
-std::optional<uint32_t> Evictor::pick_random_database() {
-  const EvictionPolicy& policy = state_.settings().eviction.policy;
-  size_t total = 0;
-  state_.databases().for_each(
-      [&](uint32_t, const Keyspace& keyspace) { total += evictable_key_count(keyspace, policy); });
-  if (total == 0) return std::nullopt;
-  size_t rank = random_.below(total);
-  std::optional<uint32_t> drawn;
+bool Evictor::is_spared(DatabaseKeyView key) const {
+  return std::binary_search(spared_.begin(), spared_.end(), key, DatabaseKeyLess());
+}
+
+void Evictor::list_databases(data::TimeMs now) {
+  if (std::abs(now - history_since_) >= kHistoryMs) {
+    for (History& history : history_) history.sampled_round = 0;
+    history_since_ = now;
+  }
+  databases_.clear();
   state_.databases().for_each([&](uint32_t number, const Keyspace& keyspace) {
-    const size_t weight = evictable_key_count(keyspace, policy);
-    if (!drawn && rank < weight) drawn = number;
-    if (!drawn) rank -= weight;
+    if (number >= history_.size()) history_.resize(number + 1);
+    if (evictable_key_count(keyspace, pool_policy_) == 0) {
+      history_[number] = {};
+    } else {
+      databases_.push_back(number);
+    }
   });
-  return drawn;
 }
 
-// Samples keys of a random database into the pool of candidates. False if no key is evictable.
-bool Evictor::sample_keys(data::TimeMs now) {
-  const std::optional<uint32_t> database = pick_random_database();
-  if (!database) return false;
-  const Keyspace& keyspace = state_.databases().at(*database);
-  const size_t wanted = std::min<size_t>(state_.settings().eviction.samples, kSamplesMax);
-  const size_t looked_at_max = std::min(keyspace.size(), kVisitsPerSample * wanted);
+// Under a random policy the databases take turns, as in Redis. Only keys that wait for the cleanup
+// stay in the pool.
+void Evictor::sample_next_database(data::TimeMs now) {
+  std::erase_if(pool_, [](const Candidate& candidate) { return candidate.score <= 0; });
+  const auto next = std::ranges::upper_bound(databases_, last_database_);
+  last_database_ = next == databases_.end() ? databases_.front() : *next;
+  sample_keys(last_database_, now);
+}
+
+// The best candidates may be in a database with few keys, so Redis samples every database for each
+// eviction. This does the same for up to 16 databases. Of more, it samples those that have no
+// recent sample, have just lost a key, had the best samples, or have waited longest.
+void Evictor::sample_promising_databases(data::TimeMs now) {
+  std::span<uint32_t> rest = databases_;
+  const auto sample_best_by = [&](auto rank) {
+    const std::span<uint32_t> best = rest.first(std::min(rest.size(), kDatabasesPerRanking));
+    std::ranges::partial_sort(rest, rest.begin() + std::ssize(best), std::greater(), rank);
+    for (const uint32_t database : best) sample_keys(database, now);
+    rest = rest.subspan(best.size());
+  };
+  sample_best_by([&](uint32_t database) { return history_[database].best; });
+  sample_best_by([&](uint32_t database) { return round_ - history_[database].sampled_round; });
+  for (const uint32_t database : rest) {
+    const History& history = history_[database];
+    if (history.sampled_round == 0 || round_ <= history.favored_until_round)
+      sample_keys(database, now);
+  }
+}
+
+// Samples keys of `database` into the pool of candidates.
+void Evictor::sample_keys(uint32_t database, data::TimeMs now) {
+  History& history = history_[database];
+  history.sampled_round = round_;
+  history.best = INT64_MIN;
   size_t found = 0;
-  size_t looked_at = 0;
-  uint64_t cursor = random_.next();
-  // Neighbours in the hash table are as good as random keys.
-  while (found < wanted && looked_at < looked_at_max) {
-    cursor = keyspace.scan(cursor, wanted - found, [&](const data::Entry& entry) {
-      ++looked_at;
-      if (!is_evictable(*database, entry)) return;
-      ++found;
-      add_to_pool(*database, entry, now);
-    });
-  }
-  if (found == 0) add_earliest_expiry_to_pool(*database, now);
-  return true;
-}
+  size_t visited = 0;
+  const auto visit = [&](const data::Entry& entry) {
+    ++visited;
+    if (!is_evictable(database, entry)) return;
+    // Keys that cannot be chosen now must not crowd the others out of the pool.
+    const DatabaseKeyView key{database, data::key_of(entry)};
+    if (is_spared(key) || data::is_due(data::expiry_of(entry), now)) return;
+    ++found;
+    Score score = score_of(entry, now);
+    // Otherwise a key's position in its bucket would decide.
+    if (pool_policy_.order == Order::kRandom) score -= static_cast<uint32_t>(random_.next());
+    history.best = std::max(history.best, score);
+    add_to_pool(key, score);
+  };
 
-// If hardly any key has a TTL, samples the keys that expire first.
-void Evictor::add_earliest_expiry_to_pool(uint32_t database, data::TimeMs now) {
-  constexpr int kSteps = 16;
   const Keyspace& keyspace = state_.databases().at(database);
-  const data::Entry* entry = keyspace.expiring_after(data::kNoExpiry);
-  for (int step = 0; step < kSteps && entry != nullptr; ++step) {
-    add_to_pool(database, *entry, now);
-    entry = keyspace.expiring_after(data::expiry_of(*entry));
+  const size_t evictable = evictable_key_count(keyspace, pool_policy_);
+  const auto wanted =
+      std::min<size_t>({state_.settings().eviction.samples, kSamplesMax, evictable});
+  if (evictable * kVisitsPerSample >= keyspace.size()) {
+    const size_t visited_max = std::min(keyspace.size(), kVisitsPerSample * wanted);
+    // Neighbours in the hash table are as good as random keys.
+    for (uint64_t cursor = random_.next(); found < wanted && visited < visited_max;)
+      cursor = keyspace.scan(cursor, wanted - found, std::cref(visit));
+  }
+  if (found < wanted)
+    keyspace.sample_expiring(wanted - found, kExpiryWindow, random_.next(), std::cref(visit));
+  if (found == 0 || pool_policy_.order == Order::kShortestTtl) {
+    if (const data::Entry* first = keyspace.expiring_after(now)) visit(*first);
   }
 }
 
-void Evictor::add_to_pool(uint32_t database, const data::Entry& entry, data::TimeMs now) {
-  const Score score = score_of(entry, now);
+void Evictor::add_to_pool(DatabaseKeyView key, Score score) {
   if (pool_.size() == kPoolMax && score <= pool_.front().score) return;
-  const DatabaseKeyView key{database, data::key_of(entry)};
   const auto same = [&](const Candidate& one) { return DatabaseKeyView(one.key) == key; };
   if (std::ranges::any_of(pool_, same)) return;
   if (pool_.size() == kPoolMax) pool_.erase(pool_.begin());
@@ -138,16 +180,16 @@ void Evictor::add_to_pool(uint32_t database, const data::Entry& entry, data::Tim
 
 // Removes and returns the pool's best candidate. A key that was accessed since it was sampled has a
 // lower score now, and is dropped from the pool.
-std::optional<DatabaseKey> Evictor::take_best(data::TimeMs now,
-                                              std::span<const DatabaseKey> spared) {
+std::optional<DatabaseKey> Evictor::take_best(data::TimeMs now) {
   while (!pool_.empty()) {
     Candidate best = std::move(pool_.back());
     pool_.pop_back();
-    if (std::binary_search(spared.begin(), spared.end(), best.key, DatabaseKeyLess())) continue;
+    if (is_spared(best.key)) continue;
     data::Clock clock = data::Clock::at(now);
     const data::Entry* entry = state_.databases().at(best.key.database).find(best.key.key, clock);
     if (entry != nullptr && is_evictable(best.key.database, *entry) &&
         score_of(*entry, now) >= best.score) {
+      history_[best.key.database].favored_until_round = round_ + kFavoredRounds;
       return std::move(best.key);
     }
   }
@@ -157,17 +199,30 @@ std::optional<DatabaseKey> Evictor::take_best(data::TimeMs now,
 std::optional<DatabaseKey> Evictor::choose(data::TimeMs now, std::span<const DatabaseKey> spared) {
   if (const EvictionPolicy& policy = state_.settings().eviction.policy; policy != pool_policy_) {
     pool_.clear();
+    history_.clear();
     pool_policy_ = policy;
   }
+  spared_ = spared;
   blocked_rules_.clear();
   for (size_t index = 0; index < state_.change_rules().size(); ++index) {
     const ChangeRule& rule = state_.change_rules().at(index);
     if (rule.reports(ChangeOp::kEvicted) && is_blocked(rule, state_.databases()))
       blocked_rules_.push_back(&rule);
   }
-  for (int draws = 0; draws < kDrawsMax; ++draws) {
-    if (!sample_keys(now)) break;
-    if (auto choice = take_best(now, spared)) return choice;
+  list_databases(now);
+  if (databases_.empty()) return std::nullopt;
+  const bool is_random = pool_policy_.order == Order::kRandom;
+  // Enough rounds to reach every database, in case only one has a key that is not spared.
+  const size_t rounds =
+      kSamplingRounds + databases_.size() / (is_random ? 1 : kDatabasesPerRanking);
+  for (size_t attempt = 0; attempt < rounds; ++attempt) {
+    ++round_;
+    if (is_random) {
+      sample_next_database(now);
+    } else {
+      sample_promising_databases(now);
+    }
+    if (auto choice = take_best(now)) return choice;
   }
   return std::nullopt;
 }

@@ -1,5 +1,5 @@
-// Chooses the keys to evict when memory is short. As in Redis, it samples random keys, evicts the
-// best candidate (approximated LRU or LFU), and pools the runners-up.
+// Chooses the keys to evict when memory is short. As in Redis, it samples random keys of each
+// database, evicts the best candidate (approximated LRU or LFU), and pools the runners-up.
 //
 // Only the leader chooses. Its choice goes into the log (RAFT.EVICT), so that all replicas delete
 // the same keys.
@@ -36,20 +36,36 @@ class Evictor {
     DatabaseKey key;
     Score score = 0;
   };
+  // What earlier rounds of sampling have found in a database.
+  struct History {
+    Score best = 0;              // in its last sample
+    uint64_t sampled_round = 0;  // 0: not sampled yet
+    uint64_t favored_until_round = 0;
+  };
 
   bool is_evictable(uint32_t database, const data::Entry& entry) const;
   Score score_of(const data::Entry& entry, data::TimeMs now) const;
-  std::optional<uint32_t> pick_random_database();
-  bool sample_keys(data::TimeMs now);
-  void add_to_pool(uint32_t database, const data::Entry& entry, data::TimeMs now);
-  void add_earliest_expiry_to_pool(uint32_t database, data::TimeMs now);
-  std::optional<DatabaseKey> take_best(data::TimeMs now, std::span<const DatabaseKey> spared);
+  bool is_spared(DatabaseKeyView key) const;
+  void list_databases(data::TimeMs now);
+  void sample_next_database(data::TimeMs now);
+  void sample_promising_databases(data::TimeMs now);
+  void sample_keys(uint32_t database, data::TimeMs now);
+  void add_to_pool(DatabaseKeyView key, Score score);
+  std::optional<DatabaseKey> take_best(data::TimeMs now);
 
   const StateMachine& state_;
   SplitMix random_;
   EvictionPolicy pool_policy_;   // by which the pool was scored
-  std::vector<Candidate> pool_;  // the best of all draws; the highest score comes last
-  std::vector<const ChangeRule*> blocked_rules_;  // that report evictions; valid during choose()
+  std::vector<Candidate> pool_;  // the best of all rounds; the highest score comes last
+  uint64_t round_ = 0;
+  std::vector<History> history_;  // by database number
+  data::TimeMs history_since_ = 0;
+  uint32_t last_database_ = 0;  // that a random policy has sampled
+
+  // Valid during choose().
+  std::vector<uint32_t> databases_;  // that have evictable keys
+  std::span<const DatabaseKey> spared_;
+  std::vector<const ChangeRule*> blocked_rules_;  // that report evictions
 };
 
 }  // namespace raftkv::server

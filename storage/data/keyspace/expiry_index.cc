@@ -42,6 +42,17 @@ std::span<Entry*> ExpiryIndex::due(TimeMs time, std::span<Entry*> entries) const
   return entries.first(count);
 }
 
+void ExpiryIndex::sample(size_t count, size_t window, uint64_t random,
+                         const std::function<void(const Entry&)>& visit) const {
+  window = std::min<size_t>(window, set_.size());
+  const size_t stride = std::max<size_t>(window / count, 1);
+  auto item = set_.begin();
+  for (size_t rank = 0, next = random % stride; next < window; rank = next, next += stride) {
+    std::advance(item, next - rank);
+    visit(*item->entry());
+  }
+}
+
 TimeMs ExpiryIndex::average_ttl(TimeMs now) const {
   if (size() == 0) return 0;
   const auto average = static_cast<TimeMs>(sum_ / static_cast<__int128>(size()));

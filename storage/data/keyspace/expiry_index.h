@@ -7,6 +7,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <span>
 
 #include "base/check.h"
@@ -53,8 +54,8 @@ class ExpiryIndex {
   // Indexes `entry` under `expiry`; does nothing for kNoExpiry. `hash` is the hash of its key.
   void add(TimeMs expiry, Entry* entry, uint64_t hash);
   void remove(TimeMs expiry, Entry* entry, uint64_t hash);
-  // Keeps an entry out of first(), due(), after() and earliest() until it changes, or until
-  // unpark_all().
+  // Keeps an entry out of first(), due(), after(), sample() and earliest() until it changes, or
+  // until unpark_all().
   void park(TimeMs expiry, Entry* entry, uint64_t hash);
   void unpark_all() {
     if (parked_.size() > set_.size()) set_.swap(parked_);  // the smaller tree is moved
@@ -86,6 +87,9 @@ class ExpiryIndex {
     const auto at = set_.upper_bound(time);
     return at == set_.end() ? nullptr : at->entry();
   }
+  // See Keyspace::sample_expiring().
+  void sample(size_t count, size_t window, uint64_t random,
+              const std::function<void(const Entry&)>& visit) const;
   TimeMs earliest() const { return set_.empty() ? kNoExpiry : set_.begin()->expiry; }
 
   size_t size() const { return set_.size() + parked_.size(); }

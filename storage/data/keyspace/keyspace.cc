@@ -352,6 +352,11 @@ const Entry* Keyspace::expiring_after(TimeMs time) const {
   return impl_->depend_on_all_keys().expiry.after(time);
 }
 
+void Keyspace::sample_expiring(size_t count, size_t window, uint64_t random,
+                               const std::function<void(const Entry&)>& visit) const {
+  impl_->depend_on_all_keys().expiry.sample(count, window, random, visit);
+}
+
 size_t Keyspace::expire_due_fields(TimeMs now, size_t limit,
                                    const std::function<void(const ExpiredFields&)>& on_expired,
                                    const Spared& spared) {
