@@ -81,7 +81,7 @@ link_statically() {
       # After libstdc++, because jemalloc's operator new would conflict with ours.
       */libjemalloc.so*) allocator=(-lstdc++ -ljemalloc) ;;
       *.so | *.so.[0-9]*) inputs+=("${word%%.so*}.a") ;;
-      *.o | *.a | -l*) inputs+=("$word") ;;
+      *.o | *.a | -l* | -Wl,--wrap=*) inputs+=("$word") ;;
     esac
   done
   # The linker's warnings are about functions that may call dlopen(); see static_runtime.cc.

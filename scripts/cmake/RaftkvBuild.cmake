@@ -198,14 +198,25 @@ find_library(RE2_LIBRARY re2 REQUIRED)
 pkg_check_modules(crypto REQUIRED IMPORTED_TARGET libcrypto)
 pkg_check_modules(openssl REQUIRED IMPORTED_TARGET libssl libcrypto)
 pkg_check_modules(jemalloc REQUIRED IMPORTED_TARGET jemalloc)
-# Lua 5.1 with its library bit, as shared libraries, so that Debian's security updates reach them.
-# Other distributions have other names, and BitOp only as a module.
+# Lua 5.1 with its library bit. Distributions other than Debian have other names, and BitOp only as a module.
 find_path(LUA_INCLUDE_DIR lua.hpp PATH_SUFFIXES lua5.1 lua-5.1 lua51 REQUIRED)
 find_library(LUA_LIBRARY NAMES lua5.1 lua-5.1 lua51 REQUIRED)
 find_library(LUA_BITOP_LIBRARY NAMES lua5.1-bitop bit.so PATH_SUFFIXES lua/5.1 REQUIRED)
 add_library(lua_libraries INTERFACE)
 target_include_directories(lua_libraries SYSTEM INTERFACE ${LUA_INCLUDE_DIR})
-target_link_libraries(lua_libraries INTERFACE ${LUA_BITOP_LIBRARY} ${LUA_LIBRARY})
+# Only a static Lua lets server/lua/string_hash.cc replace the hash function of long strings.
+option(RAFTKV_STATIC_LUA "Link Lua statically if its static libraries are installed" ON)
+find_library(LUA_STATIC_LIBRARY liblua5.1.a)
+find_library(LUA_BITOP_STATIC_LIBRARY liblua5.1-bitop.a)
+if(RAFTKV_STATIC_LUA AND LUA_STATIC_LIBRARY AND LUA_BITOP_STATIC_LIBRARY)
+  target_link_libraries(lua_libraries INTERFACE ${LUA_BITOP_STATIC_LIBRARY} ${LUA_STATIC_LIBRARY} PkgConfig::xxhash
+    ${CMAKE_DL_LIBS})
+  target_link_options(lua_libraries INTERFACE LINKER:--wrap=luaS_newlstr,--undefined=__wrap_luaS_newlstr)
+  target_compile_definitions(lua_libraries INTERFACE RAFTKV_STATIC_LUA)
+else()
+  message(STATUS "Lua is linked dynamically: scripts that handle many long, similar strings take quadratic time")
+  target_link_libraries(lua_libraries INTERFACE ${LUA_BITOP_LIBRARY} ${LUA_LIBRARY})
+endif()
 find_package(fmt REQUIRED)
 find_package(absl REQUIRED)
 find_package(Boost 1.81 CONFIG REQUIRED) # only the headers of Beast and JSON

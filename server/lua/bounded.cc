@@ -12,6 +12,39 @@ extern "C" int luaopen_bit(lua_State* lua);
 namespace raftkv::lua {
 namespace {
 
+// --- functions that take any number of numbers --------------------------------------------------
+
+void convert_all_arguments(lua_State* lua) {
+  for (int i = 1, count = lua_gettop(lua); i <= count; ++i) convert_numeric_string(lua, i);
+}
+
+// Converts the arguments that string.format() prints as numbers.
+void convert_format_arguments(lua_State* lua) {
+  const std::string_view format = check_string(lua, 1);
+  size_t at = 0;
+  for (int argument = 2; argument <= lua_gettop(lua); ++at) {
+    spend(lua, 10);
+    at = format.find('%', at);
+    if (at != format.npos) at = format.find_first_not_of("-+ #.0123456789", at + 1);
+    if (at == format.npos) return;
+    if (format[at] == '%') continue;
+    if (format[at] != 's' && format[at] != 'q') convert_numeric_string(lua, argument);
+    ++argument;
+  }
+}
+
+// Makes the function `name` of the library at the top of the stack call kConvert() first.
+template <void (*kConvert)(lua_State*) = convert_all_arguments>
+void convert_arguments_of(lua_State* lua, const char* name) {
+  const lua_CFunction wrapper = [](lua_State* caller) {
+    kConvert(caller);
+    return lua_tocfunction(caller, lua_upvalueindex(1))(caller);
+  };
+  lua_getfield(lua, -1, name);
+  lua_pushcclosure(lua, wrapper, 1);
+  lua_setfield(lua, -2, name);
+}
+
 // --- string -------------------------------------------------------------------------------------
 
 // string.rep(). Appends the result so far to itself, so that its length doubles with each copy.
@@ -203,11 +236,22 @@ int to_hex(lua_State* lua) {
 
 }  // namespace
 
+void convert_numeric_string(lua_State* lua, int argument) {
+  constexpr uint64_t kNsPerDigit = 2;
+  if (lua_type(lua, argument) != LUA_TSTRING) return;
+  spend(lua, lua_objlen(lua, argument) * kNsPerDigit);
+  const lua_Number number = lua_tonumber(lua, argument);
+  if (number == 0 && lua_isnumber(lua, argument) == 0) return;
+  lua_pushnumber(lua, number);
+  lua_replace(lua, argument);
+}
+
 int open_bit(lua_State* lua) {
   lua_pushcfunction(lua, luaopen_bit);
   lua_call(lua, 0, 1);
   lua_pushcfunction(lua, to_hex);
   lua_setfield(lua, -2, "tohex");
+  for (const char* name : {"band", "bor", "bxor"}) convert_arguments_of(lua, name);
   return 1;
 }
 
@@ -225,6 +269,10 @@ int unpack(lua_State* lua) {
   return static_cast<int>(count);
 }
 
+void bound_math_library(lua_State* lua) {
+  for (const char* name : {"max", "min"}) convert_arguments_of(lua, name);
+}
+
 void bound_string_library(lua_State* lua) {
   constexpr luaL_Reg kFunctions[] = {{"rep", rep},
                                      {"upper", change_case<toupper>},
@@ -232,6 +280,8 @@ void bound_string_library(lua_State* lua) {
                                      {"reverse", reverse},
                                      {nullptr, nullptr}};
   luaL_register(lua, nullptr, kFunctions);
+  convert_arguments_of(lua, "char");
+  convert_arguments_of<convert_format_arguments>(lua, "format");
 }
 
 void bound_table_library(lua_State* lua) {

@@ -7,9 +7,14 @@
 namespace raftkv::lua {
 
 // Put the replacements into the library at the top of the stack.
+void bound_math_library(lua_State* lua);
 void bound_string_library(lua_State* lua);
 void bound_string_search(lua_State* lua);
 void bound_table_library(lua_State* lua);
+
+// Replaces a numeric string at `argument` by its number, and counts the time: a script can pass one
+// huge string thousands of times in one call. Leaves other values unchanged.
+void convert_numeric_string(lua_State* lua, int argument);
 
 // The library of Lua BitOp.
 int open_bit(lua_State* lua);

@@ -60,9 +60,9 @@ class Context {
   }
   // Checks the clock now. False if the run has timed out.
   bool check_clock();
-  // Call this for each of many strings that are interned, and keys that are looked up. Lua's hash
-  // function skips most bytes of a long string, so a client can force hash collisions that make
-  // each lookup as slow as all earlier ones. False if the run has timed out.
+  // Call this for each of many strings that are interned, and keys that are looked up. The hash
+  // functions have no secret seed, so a client can force collisions that make each lookup as slow
+  // as all earlier ones. False if the run has timed out.
   bool count_lookup();
   uint64_t now_ns() const { return limits_.clock_ns != nullptr ? limits_.clock_ns() : spent_ns_; }
   bool timed_out() const { return timed_out_; }

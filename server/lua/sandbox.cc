@@ -352,6 +352,7 @@ void push_globals(lua_State* lua) {
   guard_coroutines(lua);
   lua_pop(lua, 1);
   lua_getfield(lua, -1, "math");
+  bound_math_library(lua);
   set_function(lua, "random", random);
   set_function(lua, "randomseed", randomseed);
   lua_pop(lua, 1);

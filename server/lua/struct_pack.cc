@@ -9,6 +9,7 @@
 #include <charconv>
 #include <cstring>
 
+#include "server/lua/bounded.h"
 #include "server/lua/context.h"
 #include "server/lua/string_builder.h"
 
@@ -190,6 +191,7 @@ int struct_pack(lua_State* lua) {
   StringBuilder out(lua);
   for (int argument = 2; RecordField* field = layout.next();) {
     if (field->is_number()) {
+      convert_numeric_string(lua, argument);
       write_number(out, *field, luaL_checknumber(lua, argument++));
     } else if (field->kind == FormatKind::kFiller) {
       out.add('\0');

@@ -262,7 +262,7 @@ class Hardening(unittest.TestCase):
         if "CMAKE_BUILD_TYPE:STRING=Release" not in pathlib.Path(BUILD_DIR, "CMakeCache.txt").read_text():
             self.skipTest("only the release build is hardened")
         described = subprocess.run(["readelf", "-W", "--dynamic", "--dyn-syms", SERVER], capture_output=True, text=True, check=True).stdout
-        for sign in (r"\bPIE\b", r"\bNOW\b", "__stack_chk_fail", r"__(?!stack)\w+_chk\b", r"liblua5\.1\.so"):
+        for sign in (r"\bPIE\b", r"\bNOW\b", "__stack_chk_fail", r"__(?!stack)\w+_chk\b"):
             self.assertTrue(re.search(sign, described), sign)
 
 

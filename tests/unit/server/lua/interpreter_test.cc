@@ -306,7 +306,7 @@ TEST_F(Scripts, AreStoppedWhileTheyAreCompiled) {
   }
 }
 
-// Lua's hash function leaves out the bytes in which these strings differ.
+// Lua's own hash function leaves out the bytes in which these strings differ.
 std::vector<std::string> strings_of_one_hash() {
   std::vector<std::string> alike(30'000, std::string(64, 'x'));
   for (size_t i = 0; i < alike.size(); ++i) {
@@ -319,31 +319,66 @@ std::vector<std::string> strings_of_one_hash() {
   return alike;
 }
 
+// Each reading of the clock takes a millisecond, so only work that checks the clock times out.
+Limits limits_of_200_clock_checks() {
+  return {.run_us = 200'000, .clock_ns = [] {
+            static uint64_t now_ns = 0;
+            return now_ns += 1'000'000;
+          }};
+}
+
 TEST_F(Scripts, AreStoppedWhileTheyGetTheirArguments) {
+  Interpreter limited{limits_of_200_clock_checks()};
   const std::vector<std::string> alike = strings_of_one_hash();
-  const double ms = test::cpu_ms([&] {
-    EXPECT_THAT(
-        run_by(timed, "return 1", {alike.begin(), alike.end()}),
-        StartsWith("-ERR the script was stopped because it exceeded the time limit of 20 ms"));
-  });
-  EXPECT_LT(ms, 500);
-  EXPECT_EQ(run_by(timed, "return #ARGV", {"a", "b"}), ":2\r\n");
+  EXPECT_THAT(run_by(limited, "return 1", {alike.begin(), alike.end()}),
+              HasSubstr("exceeded the time limit"));
+  EXPECT_EQ(run_by(limited, "return #ARGV", {"a", "b"}), ":2\r\n");
 }
 
 TEST_F(Scripts, AreStoppedWhileTheyGetRepliesOrDecode) {
+  Interpreter limited{limits_of_200_clock_checks()};
   answers.alike = strings_of_one_hash();
   std::string json = "[";
   for (const std::string& one : answers.alike) json += '"' + one + "\",";
   json += "0]";
-  for (const char* slow : {"return #redis.call('ALIKE')", "return #cjson.decode(ARGV[1])"}) {
-    const double ms = test::cpu_ms([&] {
-      EXPECT_THAT(
-          run_by(timed, slow, {json}),
-          StartsWith("-ERR the script was stopped because it exceeded the time limit of 20 ms"));
-    });
-    EXPECT_LT(ms, 500) << slow;
+  for (const char* slow : {"return #redis.call('ALIKE')", "return #cjson.decode(ARGV[1])"})
+    EXPECT_THAT(run_by(limited, slow, {json}), HasSubstr("exceeded the time limit")) << slow;
+}
+
+TEST_F(Scripts, AreStoppedWhileOneCallConvertsManyLongStringsToNumbers) {
+  Interpreter limited{limits_of_200_clock_checks()};
+  const std::string long_one = std::string(20'000, '0') + "1";
+  for (const std::string call :
+       {"math.max(", "math.min(", "bit.band(", "bit.bor(", "bit.bxor(", "string.char(",
+        "string.format(('%%%-3d'):rep(500), ", "struct.pack(('b'):rep(500), "}) {
+    const std::string source =
+        "local t = {} for i = 1, 500 do t[i] = ARGV[1] end " + call + "unpack(t)) return 1";
+    EXPECT_EQ(run_by(limited, source, {"1"}), ":1\r\n") << call;
+    EXPECT_THAT(run_by(limited, source, {long_one}), HasSubstr("exceeded the time limit")) << call;
   }
 }
+
+TEST_F(Scripts, ConvertStringsOnlyWhereNumbersAreExpected) {
+  EXPECT_EQ(run("return ('%%%3s %d %q %.1f'):format('01', '02', '03', '0')"),
+            "$15\r\n% 01 2 \"03\" 0.0\r\n");
+  EXPECT_THAT(run("math.max('1', 'x')"),
+              HasSubstr("bad argument #2 to 'max' (number expected, got string)"));
+}
+
+#ifdef RAFTKV_STATIC_LUA
+// With Lua's own hash function, this takes over ten seconds.
+TEST_F(Scripts, HandleSimilarStringsInLinearTime) {
+  answers.alike = strings_of_one_hash();
+  const double ms = test::cpu_ms([&] {
+    EXPECT_EQ(run("local all, index = redis.call('ALIKE'), {} "
+                  "for i, s in ipairs(all) do index[s] = i end "
+                  "for i, s in ipairs(all) do assert(index[s:sub(1, 9) .. s:sub(10)] == i) end "
+                  "return #all"),
+              ":30000\r\n");
+  });
+  EXPECT_LT(ms, 2000);
+}
+#endif
 
 TEST_F(Scripts, DecodeJsonAsCjsonDoes) {
   const auto decoded = [this](std::string_view json, const std::string& settings = "") {
