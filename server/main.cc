@@ -16,6 +16,7 @@
 #include "base/settings_text.h"
 #include "server/command/core/command.h"
 #include "server/command/core/version.h"
+#include "server/http/metrics.h"
 #include "server/net/fd_limit.h"
 #include "server/peer/hello.h"
 #include "server/process/log_output.h"
@@ -62,6 +63,8 @@ DEFINE_string(restore_cluster_id, "", "With --restore: the ID of the cluster to 
 DEFINE_bool(print_json, false, "Makes --list_backup and --restore print a single JSON object.");
 DEFINE_bool(print_commands_md, false,
             "Prints docs/reference/commands.md, generated from the command table.");
+DEFINE_bool(print_metrics_md, false,
+            "Prints docs/reference/metrics.md, generated from the metric tables.");
 DEFINE_bool(print_settings_md, false,
             "Prints docs/reference/settings.md, generated from the settings table.");
 
@@ -187,6 +190,10 @@ int main(int argc, char** argv) {
   if (FLAGS_print_commands_md) {
     std::fputs(raftkv::server::commands_markdown(raftkv::server::CommandTable::instance()).c_str(),
                stdout);
+    return 0;
+  }
+  if (FLAGS_print_metrics_md) {
+    std::fputs(raftkv::server::metrics_markdown().c_str(), stdout);
     return 0;
   }
   if (FLAGS_print_settings_md) {

@@ -96,7 +96,7 @@ constexpr MetricSpec kSpecs[] = {
     {"db.expires", "db_keys_expiring", kGauge, "Keys with a TTL.", 1, "db"},
     {"db.avg_ttl", "db_avg_ttl_seconds", kGauge, "Average TTL of keys with a TTL.", 1e3, "db"},
     {"db.subexpiry", "db_hashes_with_field_ttls", kGauge,
-     "Hashes with a TTL on at least one field."},
+     "Hashes with a TTL on at least one field.", 1, "db"},
     {"expired_subkeys", "expired_subkeys_total", kCounter,
      "Hash fields deleted because they expired."},
     {"expired_keys", "expired_keys_total", kCounter, "Keys deleted because they expired."},
@@ -321,6 +321,11 @@ constexpr auto kWithoutMetric = std::to_array<std::string_view>({
 });
 
 }  // namespace
+
+std::string_view metric_type(MetricKind kind) {
+  if (kind == MetricKind::kHistogram) return "histogram";
+  return kind == kCounter ? "counter" : "gauge";
+}
 
 std::span<const MetricSpec> metric_specs() {
   return kSpecs;

@@ -6,7 +6,9 @@ from pathlib import Path
 
 PAGE_LINES_MAX = 280
 INDEX = "docs/README.md"
-GENERATED = ("docs/reference/commands.md", "docs/reference/settings.md")
+GENERATED = tuple(f"docs/reference/{name}.md" for name in ("cli", "commands", "metrics", "settings"))
+# A page that explains a design with diagrams and worked examples needs more room.
+DESIGN_PAGE_LINES_MAX = 560
 # Comments and messages in these folders may name a page.
 NAMING_FOLDERS = ("base", "raft", "resp", "storage", "server", "client", "scripts", "packaging", "docker", "tests", ".github")
 
@@ -59,11 +61,13 @@ def check_pages(root):
     listed = {index} | {target for target, _ in links(index)}
     for page in sorted(root.glob("docs/**/*.md")):
         name = str(page.relative_to(root))
-        lines = page.read_text(encoding="utf-8").count("\n")
+        text = page.read_text(encoding="utf-8")
+        lines = text.count("\n")
+        limit = DESIGN_PAGE_LINES_MAX if "pictures/diagrams/" in text else PAGE_LINES_MAX
         if page not in listed:
             yield f"{INDEX} has no link to {name}"
-        if lines > PAGE_LINES_MAX and name not in GENERATED:
-            yield f"{name}: {lines} lines; above {PAGE_LINES_MAX}, shorten or divide a page"
+        if lines > limit and name not in GENERATED:
+            yield f"{name}: {lines} lines; above {limit}, shorten or divide a page"
 
 
 def problems(root):

@@ -354,7 +354,7 @@ def problems(root, server=None, optimized=False):
     yield from check_registered_tests(root)
     yield from check_docs.problems(root)
     if server:
-        for what in ("commands", "settings"):
+        for what in ("commands", "metrics", "settings"):
             yield from check_printed(root, server, what)
     if optimized:
         yield from check_walk(server)

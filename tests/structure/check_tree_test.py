@@ -227,6 +227,7 @@ class Tree(unittest.TestCase):
         self.write("fake-server", "#!/bin/sh\necho $1\n")
         os.chmod(server, 0o755)
         self.write("docs/reference/commands.md", "--print_commands_md\n")
+        self.write("docs/reference/metrics.md", "--print_metrics_md\n")
         self.write("docs/reference/settings.md", "--print_settings_md\n")
         self.assertEqual(list(check_tree.problems(self.root, server)), [])
         self.write("docs/reference/commands.md", "# Commands\nGET\n")
