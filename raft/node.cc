@@ -423,6 +423,10 @@ Index Node::durable_index() const {
 uint64_t Node::last_time_us() const {
   return impl_->core.log.last_time_us();
 }
+std::optional<Term> Node::term_at(Index index) const {
+  if (index < first_index() || index > last_index()) return std::nullopt;
+  return impl_->core.log.term_at(index);
+}
 Index Node::first_index() const {
   return impl_->core.log.first_index();
 }

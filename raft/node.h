@@ -16,6 +16,7 @@
 #include <expected>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -322,6 +323,8 @@ class Node {
   Index commit_index() const;
   Index last_index() const;
   Index durable_index() const;
+  // The term of the entry at `index`. Nothing if the log does not have that entry.
+  std::optional<Term> term_at(Index index) const;
   // The time of the last entry in the log, committed or not.
   uint64_t last_time_us() const;
   Index first_index() const;     // of the log; last_index() + 1 if it is empty

@@ -123,6 +123,17 @@ Result<std::vector<ChangeRule>> decode_change_rules(std::string_view bytes) {
   return rules;
 }
 
+uint64_t digest_of_rules(std::span<const ChangeRule> rules, const SlotSet& slots) {
+  uint64_t digest = 1;
+  for (const ChangeRule& rule : rules) {
+    uint64_t hash = 0xcbf29ce484222325;  // FNV-1a
+    for (const unsigned char byte : encode_change_rules({&rule, 1}))
+      hash = (hash ^ byte) * 0x100000001b3;
+    if (rule.lies_within(slots)) digest += hash;
+  }
+  return digest;
+}
+
 Result<std::vector<ChangeRule>> rules_moving_with(std::span<const ChangeRule> rules,
                                                   const SlotSet& slots) {
   std::vector<ChangeRule> moving;

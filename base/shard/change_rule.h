@@ -76,6 +76,9 @@ Result<> check_rule_limits(std::span<const ChangeRule> existing, std::span<const
 std::string encode_change_rules(std::span<const ChangeRule> rules);
 Result<std::vector<ChangeRule>> decode_change_rules(std::string_view bytes);
 
+// A checksum of the rules that lie within `slots`, in any order. 1 if there are none. It is logged.
+uint64_t digest_of_rules(std::span<const ChangeRule> rules, const SlotSet& slots);
+
 // The rules that move with `slots`. Fails if the move would split the range of a rule.
 Result<std::vector<ChangeRule>> rules_moving_with(std::span<const ChangeRule> rules,
                                                   const SlotSet& slots);

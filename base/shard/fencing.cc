@@ -1,13 +1,6 @@
 #include "base/shard/fencing.h"
 
 namespace raftkv {
-namespace {
-
-// A superseding ID has random digits, the marker, and the random digits of its predecessor.
-constexpr size_t kRandomIdDigits = 16;
-constexpr std::string_view kSupersedesMarker = "00000000";
-
-}  // namespace
 
 // Only the sender's own part in a move counts. A client may have told it the rest of its map.
 std::string evidence_of_revert(const ShardRecord& own, const Topology& theirs, uint32_t sender) {
@@ -28,20 +21,6 @@ std::string evidence_of_revert(const ShardRecord& own, const Topology& theirs, u
       return "has handed off slot " + std::to_string(range.first) + ", whose keys are missing";
   }
   return "";
-}
-
-std::string superseding_cluster_id(std::string_view random_id, std::string_view predecessor) {
-  return std::string(random_id.substr(0, kRandomIdDigits))
-      .append(kSupersedesMarker)
-      .append(predecessor.substr(0, kRandomIdDigits));
-}
-
-bool supersedes(std::string_view cluster_id, std::string_view predecessor) {
-  return cluster_id == superseding_cluster_id(cluster_id, predecessor);
-}
-
-bool supersedes_any(std::string_view cluster_id) {
-  return cluster_id.starts_with(superseding_cluster_id(cluster_id, ""));
 }
 
 }  // namespace raftkv

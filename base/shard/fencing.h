@@ -4,7 +4,6 @@
 
 #include <cstdint>
 #include <string>
-#include <string_view>
 
 #include "base/shard/topology.h"
 
@@ -26,11 +25,5 @@ struct LeaderPosition {
 // Describes a slot move that shard `sender` has committed in `theirs`, and that `own` must have
 // taken part in but does not know. Empty if there is none. `theirs` may be of any age.
 std::string evidence_of_revert(const ShardRecord& own, const Topology& theirs, uint32_t sender);
-
-// A cluster ID can name the cluster that it supersedes. Every message and snapshot of every release
-// carries the ID, so the request needs no new format. `random_id` has 40 hexadecimal digits.
-std::string superseding_cluster_id(std::string_view random_id, std::string_view predecessor);
-bool supersedes(std::string_view cluster_id, std::string_view predecessor);
-bool supersedes_any(std::string_view cluster_id);
 
 }  // namespace raftkv

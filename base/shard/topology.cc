@@ -162,6 +162,30 @@ void SlotMap::merge(const SlotMap& other) {
 
 // --- the topology --------------------------------------------------------------------------------
 
+bool Predecessors::contains(std::string_view cluster_id) const {
+  return std::ranges::count(nodes, cluster_id, &Node::cluster_id) != 0;
+}
+
+bool Predecessors::supersedes(std::string_view cluster_id) const {
+  return std::ranges::any_of(
+      nodes, [&](const Node& node) { return node.superseded && node.cluster_id == cluster_id; });
+}
+
+void Predecessors::add(const Topology& cluster, bool superseded) {
+  for (const uint32_t number : cluster.live_shards()) {
+    for (const ShardNode& node : cluster.find(number)->nodes)
+      merge({generation, {Node{cluster.cluster_id, {node.peer_host, node.peer_port}, superseded}}});
+  }
+}
+
+void Predecessors::merge(const Predecessors& other) {
+  if (other.generation > generation) *this = other;
+  if (other.generation < generation) return;
+  for (const Node& node : other.nodes) {
+    if (nodes.size() < kNodesMax) nodes.insert(node);
+  }
+}
+
 const ShardInfo* Topology::find(uint32_t number) const {
   const auto found = shards.find(number);
   return found == shards.end() ? nullptr : &found->second;
@@ -187,6 +211,7 @@ void Topology::merge(const Topology& other) {
     if (theirs.grant > ours.grant || (same_group && theirs.revision > ours.revision)) ours = theirs;
   }
   slots.merge(other.slots);
+  predecessors.merge(other.predecessors);
 }
 
 Result<> Topology::validate() const {
@@ -199,6 +224,14 @@ Result<> Topology::validate() const {
   return {};
 }
 
+Topology Topology::for_version(uint32_t cluster_version) const {
+  Topology copy = *this;
+  if (cluster_version >= kShardRecoveryVersion) return copy;
+  copy.predecessors = {};
+  for (auto& [number, shard] : copy.shards) shard.rules_digest = 0;
+  return copy;
+}
+
 std::string Topology::encode() const {
   std::string text;
   put_line(text, "cluster_id", cluster_id);
@@ -209,11 +242,15 @@ std::string Topology::encode() const {
       put_line(text, "node", node.id, node.client_host, node.client_port, node.peer_host,
                node.peer_port);
     }
+    if (shard.rules_digest != 0) put_line(text, "rules", shard.rules_digest);
   }
   for (const auto& [range, owner] : slots.ranges()) {
     if (owner.shard == 0) continue;
     put_line(text, "slots", range.first, range.last, owner.shard, owner.epoch, owner.handoff_ms);
   }
+  if (predecessors.generation != 0) put_line(text, "predecessors", predecessors.generation);
+  for (const auto& [id, peer, superseded] : predecessors.nodes)
+    put_line(text, "predecessor", id, peer.host, peer.port, superseded);
   return text;
 }
 
@@ -237,6 +274,13 @@ Result<Topology> Topology::decode(std::string_view text) {
       ShardNode& node = shard->nodes.emplace_back();
       return read_fields(words, node.id, node.client_host, node.client_port, node.peer_host,
                          node.peer_port);
+    }
+    if (name == "rules" && shard != nullptr) return read_fields(words, shard->rules_digest);
+    if (name == "predecessors") return read_fields(words, topology.predecessors.generation);
+    if (name == "predecessor" && topology.predecessors.nodes.size() < Predecessors::kNodesMax) {
+      Predecessors::Node node;
+      return read_fields(words, node.cluster_id, node.peer.host, node.peer.port, node.superseded) &&
+             topology.predecessors.nodes.insert(node).second;
     }
     const int previous = ranges.empty() ? -1 : ranges.back().slots.last;
     auto& [range, owner] = ranges.emplace_back();
@@ -274,7 +318,7 @@ bool ShardRecord::is_alone() const {
 Topology ShardRecord::merged_with(const Topology& other, uint32_t sender) const {
   Topology merged = topology;
   if (other == topology || other.cluster_id != topology.cluster_id) return merged;
-  Topology entries{.shards = other.shards};
+  Topology entries{.shards = other.shards, .predecessors = other.predecessors};
   std::erase_if(entries.shards, [&](const auto& entry) {
     const ShardInfo* known = topology.find(entry.first);
     const bool same_grant = known != nullptr && known->grant == entry.second.grant;

@@ -6,10 +6,12 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "base/address.h"
 #include "base/error.h"
 #include "base/shard/slots.h"
 
@@ -17,6 +19,10 @@ namespace raftkv {
 
 // Shards are numbered from 1 to this.
 inline constexpr uint32_t kShardsMax = 32;
+// The first cluster version whose topologies have predecessors and rule digests.
+inline constexpr uint32_t kShardRecoveryVersion = 3;
+
+struct Topology;
 
 struct ShardNode {
   uint64_t id = 0;
@@ -47,6 +53,7 @@ struct ShardInfo {
   uint64_t term = 0;
   uint64_t leader = 0;
   std::vector<ShardNode> nodes{};  // sorted by id; never empty
+  uint64_t rules_digest = 0;       // digest_of_rules() for its change streams; 0: never reported
 
   const ShardNode* find(uint64_t id) const;
   // The last known leader; any node if that is not a member.
@@ -96,10 +103,37 @@ class SlotMap {
   std::vector<Range> ranges_{{.slots = {0, kSlotCount - 1}, .owner = {}}};
 };
 
+// The nodes of other clusters that may still serve the same slots, because this cluster was
+// restored to take their place. Of two versions, the one with the higher generation wins; versions
+// of the same generation are united.
+struct Predecessors {
+  static constexpr size_t kNodesMax = 1024;
+
+  struct Node {
+    std::string cluster_id{};
+    Address peer{};
+    bool superseded = false;  // the operator has asked that its cluster stop serving
+
+    friend auto operator<=>(const Node&, const Node&) = default;
+  };
+
+  uint64_t generation = 0;  // how often the operator has cleared the list
+  std::set<Node> nodes{};
+
+  bool contains(std::string_view cluster_id) const;
+  bool supersedes(std::string_view cluster_id) const;
+  // These two add no nodes beyond kNodesMax.
+  void add(const Topology& cluster, bool superseded);
+  void merge(const Predecessors& other);
+
+  friend bool operator==(const Predecessors&, const Predecessors&) = default;
+};
+
 struct Topology {
   std::string cluster_id{};                // a random id; empty: there is no topology
   std::map<uint32_t, ShardInfo> shards{};  // by number, also those that have left
   SlotMap slots{};
+  Predecessors predecessors{};
 
   const ShardInfo* find(uint32_t number) const;
   // The numbers of the shards that have not left.
@@ -110,12 +144,17 @@ struct Topology {
   void merge(const Topology& other);
   // Checks that it has a cluster ID and shard 1, and that each slot has an owner that has not left.
   Result<> validate() const;
+  // A copy without the fields that this cluster version cannot store.
+  Topology for_version(uint32_t cluster_version) const;
 
   // Lines of words:
   //   cluster_id ID
   //   shard NUMBER GENERATION TOKEN SHARD_ID REVISION LEFT TERM LEADER
   //   node ID CLIENT_HOST CLIENT_PORT PEER_HOST PEER_PORT      (of the shard above)
+  //   rules DIGEST                                             (likewise; omitted if 0)
   //   slots FIRST LAST SHARD EPOCH HANDOFF_MS                  (ascending)
+  //   predecessors GENERATION                                  (omitted if 0)
+  //   predecessor CLUSTER_ID PEER_HOST PEER_PORT SUPERSEDED
   // An empty word is written as "-". decode() checks the form, and accepts parts of a topology.
   std::string encode() const;
   static Result<Topology> decode(std::string_view text);

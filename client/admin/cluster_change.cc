@@ -58,7 +58,8 @@ class NewNodeProbe {
                          client_, there.id, id_);
     }
     return "the node is running but has no contact with the leader; check its log. If it was "
-           "started with the wrong --shard_id, empty its data directory and restart it with the "
+           "started with the wrong --shard_id, set its data aside (--set_data_aside) and restart "
+           "it with the "
            "shard ID shown by 'raftkv-cli members list'";
   }
 
@@ -198,17 +199,34 @@ ClusterChange::Outcome ClusterChange::add(uint64_t id, const std::string& client
       progress);
 }
 
-ClusterChange::Outcome ClusterChange::remove(uint64_t id, bool force) {
+ClusterChange::Outcome ClusterChange::check(const std::vector<std::string>& args) {
+  if (RAFTKV_TRY(view()).supported_version == 0)
+    return failure(ErrorCode::kErrorReply, "--dry_run requires a leader of release 1.2 or later");
+  return execute(args, nullptr, no_progress_message);
+}
+
+ClusterChange::Outcome ClusterChange::check_replacement(uint64_t old_id, uint64_t id,
+                                                        const std::string& client,
+                                                        const std::string& peer) {
+  return check(
+      {"RAFT.MEMBERS", "ADD", std::to_string(id), client, peer, "DRYRUN", std::to_string(old_id)});
+}
+
+ClusterChange::Outcome ClusterChange::remove(uint64_t id, bool force, bool dry_run) {
   const auto now = RAFTKV_TRY(view());
   if (now.find(id) == nullptr) {
     return failure(
         ErrorCode::kErrorReply,
         fmt::format("node {} is not a member; the members are {}", id, members_text(now)));
   }
-  notify_(fmt::format("removing node {}{}", id,
-                      now.leader == id ? " (transferring leadership first)" : ""));
   std::vector<std::string> args = {"RAFT.MEMBERS", "REMOVE", std::to_string(id)};
   if (force) args.emplace_back("FORCE");
+  if (dry_run) {
+    args.emplace_back("DRYRUN");
+    return check(args);
+  }
+  notify_(fmt::format("removing node {}{}", id,
+                      now.leader == id ? " (transferring leadership first)" : ""));
   return execute(
       args, [id](const MembersView& view) { return view.find(id) == nullptr; },
       no_progress_message);

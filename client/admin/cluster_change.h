@@ -24,7 +24,10 @@ class ClusterChange {
 
   // Returns once the node votes; without `promote`, once it is a learner.
   Outcome add(uint64_t id, const std::string& client, const std::string& peer, bool promote);
-  Outcome remove(uint64_t id, bool force);
+  Outcome remove(uint64_t id, bool force, bool dry_run = false);
+  // Has the leader check that it would add this node in the place of `old_id`. Changes nothing.
+  Outcome check_replacement(uint64_t old_id, uint64_t id, const std::string& client,
+                            const std::string& peer);
   Outcome promote(uint64_t id, bool force);
   Outcome update(uint64_t id, const std::string& client, const std::string& peer, bool force);
   // Transfers leadership to `target`; 0: to the most up-to-date voter.
@@ -41,6 +44,9 @@ class ClusterChange {
   // Sends `args`, unless they are empty or the change is `done` already. Waits until it is `done`.
   Outcome execute(const std::vector<std::string>& args, const Done& done,
                   const std::function<std::string(const MembersView&)>& progress);
+
+  // Sends a command that has the option DRYRUN.
+  Outcome check(const std::vector<std::string>& args);
 
   std::vector<Address> nodes_;
   Deadline deadline_;

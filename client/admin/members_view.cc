@@ -75,6 +75,7 @@ Result<MembersView> parse_members(const Reply& reply) {
     if (name == "leader") view.leader = reply_as_uint(value);
     if (name == "term") view.term = reply_as_uint(value);
     if (name == "index") view.index = reply_as_uint(value);
+    if (name == "supports") view.supported_version = reply_as_uint(value);
     if (name == "phase") view.phase = value.text;
     if (name != "members") return;
     for (const Reply& one : value.elements) {

@@ -38,6 +38,7 @@ struct MembersView {
   uint64_t index = 0;  // of the log entry with this membership
   std::string phase;   // stable, changing, joint
   std::vector<MemberView> members;
+  uint64_t supported_version = 0;  // of the node that has answered; 0: older than release 1.2
 
   const MemberView* find(uint64_t id) const;
   bool stable() const { return phase == "stable"; }

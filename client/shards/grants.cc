@@ -11,9 +11,6 @@
 namespace raftkv::client {
 namespace {
 
-// The shards wait for 5 s of silence, and hear of each other's observations a moment later.
-constexpr std::chrono::seconds kSilenceWait{7};
-
 // An offer may be lost, and a new leader has none, so they are sent again before each attempt.
 Result<> ask_grantor(const char* subcommand, const std::string& proposed, ShardAdmins candidates,
                      ShardAdmin& grantor) {
@@ -51,8 +48,11 @@ Result<> check_link(ShardAdmin& one, ShardAdmin& other) {
           {"RAFT.SHARD", "OFFER", end == &one ? "1" : "2", pair.encode(), "PROBE"}, Retry::kSafe);
       if (reply) continue;
       const std::string& error = reply.error().text;
-      if (error.starts_with("ERR wrong number of arguments")) return {};
-      if (!error.starts_with("NOLINK ")) return end->error("could not test its links: " + error);
+      if (!error.starts_with("NOLINK ")) {
+        RAFTKV_TRY(end->refresh());  // now from the leader, which has just replied
+        if (end->report().supported_version == 0) return {};
+        return end->error("could not test its links: " + error);
+      }
       unreached = end;
     }
     if (unreached == nullptr) return {};

@@ -2,6 +2,7 @@
 // decide; these functions ask them all before the first one changes anything.
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <span>
 
@@ -11,6 +12,9 @@
 namespace raftkv::client {
 
 using ShardAdmins = std::span<ShardAdmin* const>;
+
+// The shards wait for 5 s of silence, and hear of each other's observations a moment later.
+inline constexpr std::chrono::seconds kSilenceWait{7};
 
 // Lists `group` under `number`, with a new grant.
 void list_with_new_grant(Topology& topology, uint32_t number, const ShardInfo& group);

@@ -10,7 +10,6 @@
 
 #include "base/plural.h"
 #include "base/printable_key.h"
-#include "base/shard/fencing.h"
 #include "base/shard/replacement.h"
 #include "client/shards/grants.h"
 #include "client/shards/readiness.h"
@@ -308,12 +307,53 @@ void assign_missing_slots(const RaftGroups& groups, SlotMap& slots) {
   assign(SlotSet::all(), 1);
 }
 
-// A new ID keeps restored shards apart from their originals, which may still run.
-Result<std::string> new_cluster_id(const ShardAdmin& source, bool supersede) {
-  std::string id = random_id(kClusterIdDigits);
-  if (!supersede) return id;
-  if (!is_restored(source)) return std::unexpected("--supersede requires restored shards");
-  return superseding_cluster_id(id, source.record().topology.cluster_id);
+// The predecessors that the cluster of `source` is to have.
+Result<Predecessors> plan_predecessors(const ShardAdmin& source, const JoinOptions& options) {
+  if (source.report().cluster_version < kShardRecoveryVersion) {
+    if (!options.supersede && options.predecessors.empty()) return Predecessors();
+    return source.error("cannot record a predecessor until you run 'raftkv-cli upgrade finish'");
+  }
+  const Topology& own = source.record().topology;
+  Predecessors all{.generation = own.predecessors.generation};
+  if (options.forget_predecessors) {
+    ++all.generation;
+  } else if (is_restored(source)) {
+    // A drill must not stop what its original has superseded.
+    for (const auto& [id, peer, superseded] : own.predecessors.nodes)
+      all.nodes.insert({id, peer, superseded && options.supersede});
+    if (!own.cluster_id.empty()) all.add(own, options.supersede);
+  } else {
+    all = own.predecessors;
+  }
+  for (const Topology& named : options.predecessors) {
+    if (named.cluster_id == own.cluster_id && !is_restored(source))
+      return std::unexpected("--predecessor names this cluster itself");
+    all.add(named, options.supersede);
+  }
+  if (all.nodes.size() >= Predecessors::kNodesMax)
+    return std::unexpected("the predecessors have too many nodes; add --forget_predecessors");
+  if (options.supersede && std::ranges::none_of(all.nodes, &Predecessors::Node::superseded)) {
+    return source.error(
+        "does not know which cluster to supersede: its data predates sharding, or its cluster was "
+        "created without --supersede. Name the old cluster with --predecessor");
+  }
+  return all;
+}
+
+std::string describe_predecessors(const Predecessors& all) {
+  std::map<std::string, Address> clusters;
+  for (const Predecessors::Node& node : all.nodes) clusters.emplace(node.cluster_id, node.peer);
+  std::string text;
+  for (const auto& [id, peer] : clusters) {
+    text += fmt::format(
+        "Any running shard of cluster {:.8} (peer address {}) {}.\n", id, peer.to_string(),
+        all.supersedes(id) ? "stops serving once it has contact with this cluster"
+                           : "keeps serving, because --supersede was not specified");
+  }
+  if (text.empty()) return text;
+  return text +
+         "Unless this is a drill, stop all old nodes. Other clusters, such as an earlier restore "
+         "of the same backup, may go unnoticed unless you name them with --predecessor.\n";
 }
 
 // A shard has the keys of a slot only if its own map names it, so no other claim counts.
@@ -352,17 +392,14 @@ Result<SlotMap> restored_slots(const RaftGroups& groups, bool force) {
   return slots;
 }
 
-Result<JoinReport> make_ordinary(ShardAdmin& group, JoinOptions options) {
-  if (options.supersede && group.record().is_alone() && !is_restored(group) &&
-      !supersedes_any(group.record().topology.cluster_id)) {
-    return group.error(
-        "has no record of other shards, so --supersede cannot stop them. If its backup predates "
-        "sharding, stop the nodes of all old shards, and remove wait_to_join from its settings. It "
-        "then serves all slots without this command");
-  }
-  if (group.report().phase == ShardPhase::kSingle)
+Result<JoinReport> make_ordinary(ShardAdmin& group, const JoinOptions& options) {
+  const Predecessors predecessors = RAFTKV_TRY(plan_predecessors(group, options));
+  const bool has_news = predecessors != group.record().topology.predecessors;
+  if (group.report().phase == ShardPhase::kSingle && !has_news)
     return JoinReport{"The cluster already serves all slots."};
-  if (!is_restored(group))
+  const bool is_first = group.number() == 1;
+  // An empty shard 1 that waits may have lost its data.
+  if (!is_restored(group) && (!is_first || (group.report().keys == 0 && !has_news)))
     return group.error("cannot form a cluster on its own; specify one address per shard");
   if (!group.record().importing.empty()) {
     return group.error(
@@ -376,15 +413,24 @@ Result<JoinReport> make_ordinary(ShardAdmin& group, JoinOptions options) {
                     "or use --force to permanently turn this shard into a single-shard cluster",
                     slots_text(lacking)));
   }
-  Topology topology;
-  topology.cluster_id = RAFTKV_TRY(new_cluster_id(group, options.supersede));
+  Topology topology{.cluster_id = random_id(kClusterIdDigits), .predecessors = predecessors};
+  if (group.is_connected()) topology.cluster_id = group.record().topology.cluster_id;
   topology.shards[1] = group.report().self;
   topology.slots.assign(SlotSet::all(), {.shard = 1, .epoch = 1});
-  JoinReport report;
+  JoinReport report{describe_predecessors(predecessors)};
   SlotMap planned;
   planned.assign(SlotSet::all(), {.shard = group.number()});
-  describe_data(group, planned, report);
-  if (!options.dry_run) RAFTKV_TRY(join_as(1, group, topology, 0));
+  if (is_restored(group)) describe_data(group, planned, report);
+  if (!options.dry_run) {
+    RAFTKV_TRY(group.is_connected() ? group.learn(topology) : join_as(1, group, topology, 0));
+  }
+  if (!options.dry_run && is_first) {
+    RAFTKV_TRY(
+        group.wait_until([](const ShardReport& now) { return now.phase == ShardPhase::kSingle; },
+                         group.timeout() + kSilenceWait,
+                         "is not serving, because other shards expect their shard 1 at its "
+                         "address; stop them, or use --supersede with --predecessor"));
+  }
   report.text += fmt::format(
       "The restored shard {}. Slots with missing keys: {}.",
       options.dry_run ? "would become a single-shard cluster" : "is now a single-shard cluster",
@@ -392,7 +438,7 @@ Result<JoinReport> make_ordinary(ShardAdmin& group, JoinOptions options) {
   return report;
 }
 
-Result<JoinReport> found_cluster(RaftGroups& groups, JoinOptions options) {
+Result<JoinReport> found_cluster(RaftGroups& groups, const JoinOptions& options) {
   if (groups[0].number() != 1) {
     return std::unexpected("shard 1 is missing: one of the shards must have the setting shard = 1");
   }
@@ -403,8 +449,9 @@ Result<JoinReport> found_cluster(RaftGroups& groups, JoinOptions options) {
   });
   const auto slots = RAFTKV_TRY(restores ? restored_slots(groups, options.force)
                                          : equal_shares(groups, options.force));
-  Topology topology{.slots = slots};
-  topology.cluster_id = RAFTKV_TRY(new_cluster_id(source, options.supersede));
+  // A new ID keeps restored shards apart from their originals, which may still run.
+  Topology topology{.cluster_id = random_id(kClusterIdDigits), .slots = slots};
+  topology.predecessors = RAFTKV_TRY(plan_predecessors(source, options));
   JoinReport report;
   for (ShardAdmin& group : groups) {
     RAFTKV_TRY(check_compatible(group, source));
@@ -414,15 +461,7 @@ Result<JoinReport> found_cluster(RaftGroups& groups, JoinOptions options) {
     if (restores) describe_data(group, slots, report);
   }
   RAFTKV_TRY(check_links(select(groups, false), select(groups, false)));
-  if (restores) {
-    report.text +=
-        options.supersede
-            ? "Any running shard of the old cluster stops serving once it has contact with this "
-              "cluster. Stop its nodes anyway, and check with 'raftkv-cli doctor'.\n"
-            : "Without --supersede, any running shard of the old cluster keeps serving its slots. "
-              "Unless this is a drill, stop all old nodes, including those of shards added after "
-              "the backup.\n";
-  }
+  report.text += describe_predecessors(topology.predecessors);
   report.text += fmt::format("The cluster {} {} shards.", options.dry_run ? "would have" : "has",
                              groups.size());
   if (options.dry_run) return report;
@@ -434,7 +473,7 @@ Result<JoinReport> found_cluster(RaftGroups& groups, JoinOptions options) {
 
 // The first run may have used the grants of the groups that have not joined, so they get new
 // ones.
-Result<JoinReport> complete_cluster(RaftGroups& groups, JoinOptions options) {
+Result<JoinReport> complete_cluster(RaftGroups& groups, const JoinOptions& options) {
   const std::vector<ShardAdmin*> joined = select(groups, true);
   const std::vector<ShardAdmin*> candidates = select(groups, false);
   Topology topology = joined.front()->record().topology;
@@ -451,11 +490,11 @@ Result<JoinReport> complete_cluster(RaftGroups& groups, JoinOptions options) {
         "an empty shard, or 'raftkv-cli shards replace' to replace a lost shard",
         joined.front()->number()));
   }
-  if (options.supersede && !supersedes_any(topology.cluster_id)) {
-    return std::unexpected(
-        "this cluster was created without --supersede, which cannot be added later; stop the nodes "
-        "of the old cluster instead");
+  const Predecessors predecessors = RAFTKV_TRY(plan_predecessors(*joined.front(), options));
+  if (predecessors != joined.front()->record().topology.predecessors) {
+    for (const ShardAdmin& group : groups) RAFTKV_TRY(check_same_version(group, *joined.front()));
   }
+  const std::string notes = describe_predecessors(predecessors);
   const size_t count = topology.live_shards().size();
   if (!candidates.empty() && groups.size() != count)
     return std::unexpected(
@@ -465,12 +504,16 @@ Result<JoinReport> complete_cluster(RaftGroups& groups, JoinOptions options) {
   for (const ShardAdmin* candidate : candidates) list_cluster(topology, *candidate);
   RAFTKV_TRY(verify_grants(topology, candidates, joined));
   if (options.dry_run)
-    return JoinReport{fmt::format("The cluster would have {}.", plural(count, "shard"))};
+    return JoinReport{notes + fmt::format("The cluster would have {}.", plural(count, "shard"))};
   if (!candidates.empty()) RAFTKV_TRY(commit_grants(topology, candidates, joined));
   const ReplacementPlan plan = make_plan(topology, joined, candidates);
   RAFTKV_TRY(join_all(groups, plan.topology, plan.shared_version));
-  return JoinReport{fmt::format("The cluster has {}.{}", plural(count, "shard"),
-                                note_on_other_users(groups, *joined.front()))};
+  for (ShardAdmin& group : groups) {
+    Topology own = group.record().topology;
+    if (std::exchange(own.predecessors, predecessors) != predecessors) RAFTKV_TRY(group.learn(own));
+  }
+  return JoinReport{notes + fmt::format("The cluster has {}.{}", plural(count, "shard"),
+                                        note_on_other_users(groups, *joined.front()))};
 }
 
 // --- add -----------------------------------------------------------------------------------------
@@ -537,7 +580,7 @@ Result<std::string> check_new_shard(ShardAdmin& group, ShardAdmin& first, const 
 // Returns the topology that lists the group.
 Result<Topology> grant_number(ShardAdmin& group, ShardAdmin& first, Topology topology) {
   if (!lists(topology, first) || first.record().self().shard_id != first.report().self.shard_id) {
-    topology = {.cluster_id = random_id(kClusterIdDigits)};
+    topology = {.cluster_id = random_id(kClusterIdDigits), .predecessors = topology.predecessors};
     list_cluster(topology, first);
     topology.slots.assign(SlotSet::all(), {.shard = 1, .epoch = 1});
     RAFTKV_TRY(join_as(1, first, topology, 0));
@@ -615,8 +658,8 @@ std::string advice_on_dropped_slots(const ShardAdmin& group, const SlotMap& plan
       slots_text(dropped), group.number(), group.nodes().front().to_string());
 }
 
-// Reports all problems at once, because one --force overrides them all.
-Result<> check_nothing_lost(ShardAdmins candidates, const SlotMap& planned) {
+// A line for each way in which keys could be lost.
+std::string advice_on_losses(ShardAdmins candidates, const SlotMap& planned) {
   std::string advice;
   for (ShardAdmin* candidate : candidates) {
     advice +=
@@ -624,28 +667,45 @@ Result<> check_nothing_lost(ShardAdmins candidates, const SlotMap& planned) {
     if (const auto may = check_may_end_migration(*candidate, false); !may)
       advice += "\n" + may.error().text;
   }
-  if (advice.empty()) return {};
-  return std::unexpected("keys could be lost, so nothing was changed." + advice);
+  return advice;
 }
 
-// Neither a migration nor an upgrade can end while a shard is lost, so these are only warnings.
-Result<std::string> warnings_on_replacements(ShardAdmins candidates, ShardAdmins survivors) {
+// A line for each way in which the replacements do not fit the cluster. --force must be able to
+// override these, because neither a migration nor an upgrade can end while a shard is lost.
+Result<std::string> find_mismatches(ShardAdmins candidates, ShardAdmins survivors,
+                                    const Topology& before, const SlotMap& planned) {
   std::string text;
   int64_t version = 0;
   for (ShardAdmin* survivor : survivors) {
     version = std::max(version, survivor->report().cluster_version);
     if (RAFTKV_TRY(survivor->migration_token()).empty()) continue;
     text =
-        "Warning: a replacement cannot continue the migration that is in progress. Afterwards, run "
-        "'raftkv-cli migrate cutover --dry_run' for instructions.\n";
+        "\nA replacement cannot continue the migration that is in progress. Afterwards, run "
+        "'raftkv-cli migrate cutover --dry_run' for instructions.";
   }
   for (const ShardAdmin* candidate : candidates) {
-    if (candidate->report().cluster_version <= version) continue;
-    text += fmt::format(
-        "Warning: shard {0} is at cluster version {1}, but the others are at version {2}. It "
-        "cannot be rolled back, and cannot hand off slots until you run 'raftkv-cli upgrade "
-        "finish'. To avoid this, create the replacement with max_cluster_version = {2}.\n",
-        candidate->number(), candidate->report().cluster_version, version);
+    const ShardReport& report = candidate->report();
+    const uint64_t rules = before.find(report.number)->rules_digest;
+    if (rules != 0 &&
+        rules != digest_of_rules(report.change_rules, planned.slots_of(report.number))) {
+      text += fmt::format(
+          "\nThe change stream rules of shard {} differ from those of the lost shard. Afterwards, "
+          "check 'raftkv-cli changes list', create the missing rules, and resynchronize their "
+          "readers.",
+          report.number);
+    }
+    if (report.cluster_version <= version) continue;
+    const std::string problem = fmt::format(
+        "shard {0} is at cluster version {1}, but the others are at version {2}; create the "
+        "replacement with max_cluster_version = {2}",
+        report.number, report.cluster_version, version);
+    // See Gossip::write_own_report(): they would not find its next leader.
+    const auto is_old = [](const ShardAdmin* one) { return one->report().supported_version == 0; };
+    if (report.cluster_version >= kShardRecoveryVersion && std::ranges::any_of(survivors, is_old))
+      return std::unexpected(problem);
+    text += "\nThe new " + problem +
+            ". Otherwise, no shard can be rolled back, and it cannot hand off slots until you run "
+            "'raftkv-cli upgrade finish'.";
   }
   return text;
 }
@@ -670,7 +730,7 @@ Result<> check_replacement(ShardAdmin& group, const Topology& topology, ShardAdm
 
 }  // namespace
 
-Result<JoinReport> create_cluster(RaftGroups groups, JoinOptions options) {
+Result<JoinReport> create_cluster(RaftGroups groups, const JoinOptions& options) {
   RAFTKV_TRY(sort_by_number(groups));
   for (ShardAdmin* group : select(groups, false))
     RAFTKV_TRY(check_may_end_migration(*group, options.force));
@@ -678,7 +738,7 @@ Result<JoinReport> create_cluster(RaftGroups groups, JoinOptions options) {
   return groups.size() == 1 ? make_ordinary(groups[0], options) : found_cluster(groups, options);
 }
 
-Result<JoinReport> add_shard(ClusterAdmin& cluster, ShardAdmin group, JoinOptions options) {
+Result<JoinReport> add_shard(ClusterAdmin& cluster, ShardAdmin group, const JoinOptions& options) {
   RAFTKV_TRY(cluster.check_given_nodes());
   if (!cluster.shards().contains(1)) {
     return std::unexpected(
@@ -693,12 +753,16 @@ Result<JoinReport> add_shard(ClusterAdmin& cluster, ShardAdmin group, JoinOption
   const uint32_t number = group.number();
   Topology topology = cluster.topology();
   const bool repeats = has_joined(group) && lists(topology, group);
-  const auto warnings =
+  std::string warnings =
       RAFTKV_TRY(repeats ? "" : check_new_shard(group, first, topology, options.force));
   for (auto& [other, shard] : cluster.shards()) {
     if (other == number) continue;
-    if (!shard) return std::unexpected(shard.error().text + ". All shards must be reachable");
-    RAFTKV_TRY(check_links(std::vector{&group}, std::vector{&*shard}));
+    const auto linked =
+        shard ? check_links(std::vector{&group}, std::vector{&*shard}) : without_value(shard);
+    if (linked) continue;
+    // Joining needs only shard 1. Each move checks its own link.
+    if (other == 1) return std::unexpected(linked.error());
+    warnings += fmt::format("Warning: {}.\n", linked.error().text);
   }
   if (options.dry_run)
     return JoinReport{fmt::format("{}Shard {} {}.", warnings, number,
@@ -722,7 +786,8 @@ Result<JoinReport> add_shard(ClusterAdmin& cluster, ShardAdmin group, JoinOption
       slots == 0 ? " Next: raftkv-cli shards rebalance" : "", note_on_other_users(joining, first))};
 }
 
-Result<JoinReport> replace_shards(ClusterAdmin& cluster, RaftGroups groups, JoinOptions options) {
+Result<JoinReport> replace_shards(ClusterAdmin& cluster, RaftGroups groups,
+                                  const JoinOptions& options) {
   RAFTKV_TRY(sort_by_number(groups));
   Topology granted = cluster.topology();
   for (const ShardAdmin* joined : select(groups, true)) {
@@ -740,9 +805,14 @@ Result<JoinReport> replace_shards(ClusterAdmin& cluster, RaftGroups groups, Join
   RAFTKV_TRY(verify_grants(granted, candidates, survivors));
   ReplacementPlan plan = make_plan(granted, survivors, candidates);
   RAFTKV_TRY(check_joining_links(candidates, survivors));
-  if (!options.force) RAFTKV_TRY(check_nothing_lost(candidates, plan.topology.slots));
-  JoinReport report;
-  report.text = RAFTKV_TRY(warnings_on_replacements(candidates, survivors));
+  const std::string mismatches =
+      RAFTKV_TRY(find_mismatches(candidates, survivors, cluster.topology(), plan.topology.slots));
+  // Reports all problems at once, because one --force overrides them all.
+  const std::string problems = advice_on_losses(candidates, plan.topology.slots) + mismatches;
+  if (!options.force && !problems.empty())
+    return std::unexpected(
+        "nothing was changed. Resolve these problems, or accept them with --force:" + problems);
+  JoinReport report{mismatches.empty() ? "" : "Warning:" + mismatches + "\n"};
   if (!options.dry_run) {
     RAFTKV_TRY(commit_grants(granted, candidates, survivors));
     // The survivors ignore the old groups from now on, so only this plan is final.
@@ -758,7 +828,7 @@ Result<JoinReport> replace_shards(ClusterAdmin& cluster, RaftGroups groups, Join
   report.text +=
       "All shards are serving. Do not restart the old nodes: if they cannot reach another shard, "
       "they will not know that they were replaced and will keep serving clients. Next: raftkv-cli "
-      "backup" +
+      "backup, and raftkv-cli doctor" +
       note_on_other_users(groups, *survivors.front());
   return report;
 }

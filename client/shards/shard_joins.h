@@ -13,9 +13,13 @@
 namespace raftkv::client {
 
 struct JoinOptions {
-  bool force = false;      // overrides the checks that say so
-  bool dry_run = false;    // only checks, and describes what would happen
-  bool supersede = false;  // create: stops the cluster from which the shards were restored
+  bool force = false;    // overrides the checks that say so
+  bool dry_run = false;  // only checks, and describes what would happen
+  // The rest is for create_cluster().
+  bool supersede = false;  // stops the predecessors
+  // Other predecessors than the cluster from which the shards were restored.
+  std::vector<Topology> predecessors{};
+  bool forget_predecessors = false;  // drops those that the shards know already
 };
 
 // What some slots of a restored shard or a replacement are left with.
@@ -35,11 +39,11 @@ struct JoinReport {
 
 // Joins empty groups with equal shares of the slots, or restored shards with their own slots.
 // Shards that have joined already learn each other's present addresses.
-Result<JoinReport> create_cluster(std::vector<ShardAdmin> groups, JoinOptions options);
+Result<JoinReport> create_cluster(std::vector<ShardAdmin> groups, const JoinOptions& options);
 // The new shard gets no slot.
-Result<JoinReport> add_shard(ClusterAdmin& cluster, ShardAdmin group, JoinOptions options);
+Result<JoinReport> add_shard(ClusterAdmin& cluster, ShardAdmin group, const JoinOptions& options);
 // Gives the numbers and slots of lost shards to restored or empty groups.
 Result<JoinReport> replace_shards(ClusterAdmin& cluster, std::vector<ShardAdmin> groups,
-                                  JoinOptions options);
+                                  const JoinOptions& options);
 
 }  // namespace raftkv::client

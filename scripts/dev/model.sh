@@ -83,3 +83,5 @@ check reached fencing NEVER=healthy_shard_stops ANY_CLAIM
 check reached fencing NEVER=healthy_shard_stops CLAIM_BY_EPOCH
 check reached fencing NEVER=healthy_shard_stops JUDGE_WITHOUT_ROUND
 check reached fencing NEVER=healthy_shard_stops ALWAYS_SUPERSEDE
+check reached fencing NEVER=current_disks_are_rejected REPORT_UNCHECKED
+check reached fencing NEVER=rival_is_ignored FORGET_PREDECESSOR

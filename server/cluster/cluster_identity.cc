@@ -23,11 +23,11 @@ std::string text_of(const Founders& founders) {
 Result<storage::Identity> identity_at_start(storage::Identity stored, const ClusterFlags& flags) {
   if (stored.has_cluster()) {
     if (flags.shard_id.empty() || flags.shard_id == stored.shard_id) return stored;
-    return std::unexpected(
-        fmt::format("belongs to a different cluster or shard (shard ID {}, expected {}); "
-                    "check --shard_id and --data_dir. If this is a new node that was first started "
-                    "with the wrong --shard_id, empty its data directory and start it again",
-                    stored.shard_id, flags.shard_id));
+    return std::unexpected(fmt::format(
+        "belongs to a different cluster or shard (shard ID {}, expected {}); "
+        "check --shard_id and --data_dir. If this is a new node that was first started "
+        "with the wrong --shard_id, set its data aside (--set_data_aside) and start it again",
+        stored.shard_id, flags.shard_id));
   }
   if (flags.listed.empty()) stored.shard_id = flags.shard_id;
   if (flags.listed.size() != 1) return stored;

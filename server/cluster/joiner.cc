@@ -36,7 +36,8 @@ constexpr char kOtherClusterAdvice[] =
 constexpr char kTwoClustersAdvice[] =
     "This node will not join any of them. If an address points to the wrong cluster, fix --peers "
     "or DNS, and set a unique --cluster_name for each cluster. If a node has obsolete data (for "
-    "example, after a restore or --force_new_cluster), stop that node or empty its data directory.";
+    "example, after a restore or --force_new_cluster), stop that node or set its data aside "
+    "(--set_data_aside).";
 
 // Hashes the --peers list, ignoring its order. Never 0, which means "may not found a cluster".
 uint64_t peer_list_digest(const std::vector<Address>& peers) {

@@ -378,7 +378,8 @@ std::optional<Finding> diagnose_not_a_member(const ClusterStatus& cluster) {
   if (cluster.own_state == MembershipState::kRemoved) {
     return Finding{Severity::kError, Rule::kRemoved, cluster.self,
                    fmt::format("{} is no longer a member of the cluster.", node_name(cluster.self)),
-                   "Stop the node and delete its data directory. A new node needs a new ID."};
+                   "Stop the node, and keep its data until 'raftkv-cli doctor' reports that all is "
+                   "well. A new node needs a new ID."};
   }
   return std::nullopt;
 }

@@ -76,9 +76,10 @@ std::optional<Finding> diagnose_phase(const ShardStatus& shard) {
           "Joining normally takes about a second. If it takes longer, check that the shards can "
           "reach each other's peer ports and have the same cluster_secret_file."};
     case ShardPhase::kLeft:
-      return Finding{Severity::kNote, Rule::kShardLeft, 0, what,
-                     "Once 'raftkv-cli shards remove' has finished, stop the shard's nodes and "
-                     "delete their data directories."};
+      return Finding{
+          Severity::kNote, Rule::kShardLeft, 0, what,
+          "Once 'raftkv-cli shards remove' has finished, stop the shard's nodes and "
+          "keep their data until 'raftkv-cli backup verify' has passed for a newer backup."};
     default:
       return std::nullopt;
   }

@@ -164,7 +164,7 @@ void ClusterBootstrap::watch_links() {
         fmt::format("node {} detected a second process running as node {}; one of the two "
                     "processes was started from a copy of the other's data directory. This process "
                     "is exiting, although it may be the original. If this process uses the copy "
-                    "and has never served clients, delete the copied directory. Otherwise, stop "
+                    "and has never served clients, leave it stopped. Otherwise, stop "
                     "both processes and run: raftkv-cli members replace --id {}",
                     link.id, config_.node_id, config_.node_id),
         EX_CONFIG);

@@ -202,9 +202,9 @@ void ReplicaEnvironment::report_own_state(MembershipState now) {
               config_.node_id,
               config_.named()
                   ? "It will join as a new node when it is restarted"
-                  : fmt::format(
-                        "Stop it and delete its data directory {}. A new node must use a new ID",
-                        config_.data_dir)));
+                  : fmt::format("Stop it, and keep its data directory {} until 'raftkv-cli doctor' "
+                                "reports that all is well. A new node must use a new ID",
+                                config_.data_dir)));
       break;
     case MembershipState::kLearner:
       events_.report(Severity::kNote, "members",

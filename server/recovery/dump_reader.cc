@@ -160,6 +160,7 @@ class DumpReader {
     if (shard->is_alone()) return "";
     if (const auto header = header_.finish(); header && shard->data_time_ms == 0)
       shard->data_time_ms = static_cast<int64_t>(header->meta.time_us / 1000) - header->unix_epoch;
+    shard->topology = shard->topology.for_version(options_.cluster_version);
     shard->detached = true;
     shard->replaced = false;
     dump_.shard.restore(drop_hidden_keys(*std::move(shard), dump_.databases, dump_.change_rules));

@@ -107,8 +107,9 @@ Result<uint64_t> fill_log(const ImportRdbOptions& options, const storage::Identi
   }
   const std::string needed = fmt::format(
       "This node's cluster was bootstrapped from an RDB file ({}), and --import_rdb must point to "
-      "that file until the import has finished. To start from a different file, empty the data "
-      "directories of all initial members",
+      "that file until the import has finished. To start from a different file, run "
+      "--set_data_aside "
+      "on all initial members",
       identity.import_digest);
   if (options.file.empty()) return Failure("--import_rdb is not set. " + needed);
   const auto dump = read_dump(options, hash_seed_of(founders_of(identity)));

@@ -139,6 +139,13 @@ BegunAdmin change_members(Replica& replica, raft::MemberChange change) {
   return std::make_unique<AdminWait>(replica, std::move(change), *index);
 }
 
+// Ends the dry run of a change that would leave this many voters.
+BegunAdmin check_change(Replica& replica, const raft::MemberChange& change, size_t voters) {
+  if (voters == 0) return admin_error(change_error(replica, change, raft::ChangeError::kLastVoter));
+  if (!replica.consensus().membership_settled()) return admin_error(std::string(kInProgress));
+  return nullptr;
+}
+
 BegunAdmin propose_barrier(Replica& replica, const InternalEntry& entry) {
   if (replica.leadership().transferring()) return admin_error(std::string(kTransferring));
   const raft::Index index = replica.executor().propose_barrier(entry);
@@ -158,10 +165,13 @@ Result<Member> parse_member(Args args) {
 
 }  // namespace
 
-// ADD id client_host:port peer_host:port [NOPROMOTE]
+// ADD id client_host:port peer_host:port [NOPROMOTE | DRYRUN replaced_id]
 BegunAdmin begin_add(Replica& replica, Args args) {
   auto member = parse_member(args);
   if (!member) return admin_error(member.error().text);
+  const bool dry_run = args.size() == 7 && same_word(args[5], "dryrun");
+  const uint64_t replaced_id = dry_run ? RAFTKV_TRY(parse_id(args[6])) : 0;
+  if (dry_run) args = args.first(5);
   if (args.size() > 6 || (args.size() == 6 && !same_word(args[5], "nopromote"))) {
     return admin_error(kSyntaxError);
   }
@@ -190,10 +200,12 @@ BegunAdmin begin_add(Replica& replica, Args args) {
                     "and a lower ID, such as {}",
                     member->id, free_id));
   }
-  if (const std::string conflict = obstacle_to_adding(replica.members().all(), *member);
-      !conflict.empty()) {
+  std::vector<Member> others = replica.members().all();
+  std::erase_if(others, [&](const Member& other) { return other.id == replaced_id; });
+  if (const std::string conflict = obstacle_to_adding(others, *member); !conflict.empty()) {
     return admin_error("ERR " + conflict);
   }
+  if (dry_run) return nullptr;
   return change_members(replica, {.kind = raft::MemberChange::Kind::kAddLearner,
                                   .id = member->id,
                                   .context = encode_member_context(*member)});
@@ -228,10 +240,13 @@ BegunAdmin begin_update(Replica& replica, Args args) {
                                   .context = encode_member_context(moved)});
 }
 
-// REMOVE id [FORCE], PROMOTE id [FORCE]
+// REMOVE id [FORCE] [DRYRUN], PROMOTE id [FORCE]
 static BegunAdmin change_voters(Replica& replica, raft::MemberChange::Kind kind, Args args) {
   const auto id = parse_id(args[2]);
   if (!id) return admin_error(id.error().text);
+  const bool dry_run =
+      kind == raft::MemberChange::Kind::kRemove && same_word(args.back(), "dryrun");
+  if (dry_run) args = args.first(args.size() - 1);
   const bool force = args.size() == 4 && same_word(args[3], "force");
   if (args.size() > (force ? 4U : 3U)) return admin_error(kSyntaxError);
   const Member* member = replica.members().find(*id);
@@ -259,6 +274,7 @@ static BegunAdmin change_voters(Replica& replica, raft::MemberChange::Kind kind,
                     "{}; start it with a release that supports that version",
                     *id, replica.state().cluster_version()));
   }
+  if (dry_run) return check_change(replica, {.kind = kind, .id = *id}, voters.size());
   if (!promote) {
     if (auto wait = transfer_leadership_first(replica, *id)) return wait;
   }
@@ -324,14 +340,16 @@ BegunAdmin begin_clock_reset(Replica& replica, Args args) {
 
 // RAFT.UPGRADE FINISH. Later writes wait until its entry is applied, so each write runs under the
 // same cluster version on the leader and in a replay.
-BegunAdmin begin_upgrade(Replica& replica, Args) {
+BegunAdmin begin_upgrade(Replica& replica, Args args) {
+  const bool dry_run = args.size() == 3 && same_word(args[2], "dryrun");
+  if (args.size() > 2 && !dry_run) return admin_error(kSyntaxError);
   if (!replica.executor().is_ready_leader())
     return admin_error("TRYAGAIN the leader was just elected and is not ready yet");
   const auto version = replica.versions().common();
   if (!version) return admin_error(version.error().text);
-  if (std::string error = replica.gossip().upgrade_obstacle(*version); !error.empty())
+  if (std::string error = replica.gossip().upgrade_obstacle(*version, dry_run); !error.empty())
     return admin_error(std::move(error));
-  if (*version <= replica.state().cluster_version()) return nullptr;
+  if (dry_run || *version <= replica.state().cluster_version()) return nullptr;
   return propose_barrier(replica, Upgrade{.version = *version});
 }
 

@@ -5,7 +5,8 @@
  * Two shards move one slot back and forth. Their link may be missing from the start, one message
  * may arrive arbitrarily late, and a deposed leader with an old state may receive messages. One
  * disaster happens: shard B is reverted to a copy of its disks, or the cluster is restored as a
- * second cluster while its shards keep running.
+ * second cluster while its shards keep running. The copy may hold elections, and B may later return
+ * to its current disks. The restored cluster may restart before it has contact.
  *
  * Each of these switches takes one rule out of the design:
  *   HANDOFF_WITHOUT_LINK  a shard hands a slot off to a shard that does not hear it
@@ -17,6 +18,8 @@
  *   CLAIM_BY_EPOCH        a higher epoch makes a claim count, even without a later handoff
  *   JUDGE_WITHOUT_ROUND   a leader acts on evidence without confirming that it still leads
  *   ALWAYS_SUPERSEDE      every restored cluster stops its predecessor
+ *   REPORT_UNCHECKED      a leader reports its term before it has heard what the other shard knows
+ *   FORGET_PREDECESSOR    the addresses of the predecessor are kept only in memory
  */
 
 #define A 0
@@ -40,7 +43,11 @@ bool linked, reverted;
 /* B has raised its epoch since the revert. Two owners may then only be reported, not resolved. */
 bool has_diverged;
 byte fences, handoffs;
-bool restored, supersedes, reported;
+bool restored, supersedes, reported, knows_predecessor;
+/* The copy of B has heard A, and found no evidence. If so, it has become the shard. */
+bool copy_is_checked;
+/* A has recorded a position or revision of the copy, which is later than any of the current disks. */
+bool copy_is_recorded;
 
 #define serves(g) (!stopped[g] && shard[g].owner == g)
 
@@ -51,12 +58,13 @@ bool two_owners_after_contact;
 bool serves_without_keys;
 bool lost_write_is_ignored;
 bool rival_is_ignored;
+#define current_disks_are_rejected (copy_is_recorded && !copy_is_checked)
 /* What must be possible. */
 #define slot_has_returned (serves(A) && handoffs == 2)
 
 #ifndef NEVER
 #define NEVER (slot_is_stranded || healthy_shard_stops || two_owners_after_contact || \
-               serves_without_keys || lost_write_is_ignored || rival_is_ignored)
+               serves_without_keys || lost_write_is_ignored || rival_is_ignored || current_disks_are_rejected)
 #endif
 
 /* evidence_of_revert() and LeaderPosition::includes(). */
@@ -100,6 +108,7 @@ inline receive(g, news) {
   if
   :: is_outdated(g, shard[g], news) -> stopped[g] = true
   :: else ->
+    copy_is_checked = copy_is_checked || (g == B && reverted);
     lost_write_is_ignored = news.seen > shard[g].written;
     serves_without_keys = gains(g, shard[g], news) && shard[g].import == 0;
     shard[g].seen = shard[g].seen | news.written;
@@ -114,6 +123,13 @@ inline receive(g, news) {
 #define is_heard true
 #else
 #define is_heard linked
+#endif
+
+/* Gossip::has_passed_revert_check(). */
+#ifdef REPORT_UNCHECKED
+#define may_report true
+#else
+#define may_report copy_is_checked
 #endif
 
 active [2] proctype Shard() {
@@ -152,14 +168,18 @@ end:
 
   /* --- the disasters */
   :: atomic { g == B && old_of == B && !reverted && !restored -> reverted = true; copy(shard[B], old) }
-  :: atomic { !reverted && !restored -> restored = true; if :: supersedes = true :: skip fi }
+  :: atomic { g == B && reverted && linked && !stopped[B] && may_report -> copy_is_recorded = true }
+#ifdef FORGET_PREDECESSOR
+  :: knows_predecessor = false /* a restart */
+#endif
+  :: atomic { !reverted && !restored -> restored = true; knows_predecessor = true; if :: supersedes = true :: skip fi }
   :: atomic { /* contact with the restored cluster, which serves the slot, too */
       restored && !stopped[g] ->
 #if defined(ALWAYS_SUPERSEDE)
       stopped[g] = true;
 #elif !defined(IGNORE_RIVALS)
-      stopped[g] = supersedes;
-      reported = true;
+      stopped[g] = supersedes && knows_predecessor;
+      reported = knows_predecessor;
 #endif
       rival_is_ignored = serves(g) && (supersedes || !reported)
     }

@@ -78,11 +78,23 @@ class ChangeStreamCommand : public CliCommand {
 
 // Sends one RAFT.CHANGES command for each of some rules, and prints the names of their streams.
 class ChangeRulesCommand : public ChangeStreamCommand {
+ public:
+  void declare(Flags& flags) override {
+    ChangeStreamCommand::declare(flags);
+    flags.toggle("dry_run", &dry_run_, "run the checks, without changing anything");
+  }
+
  protected:
   virtual Result<std::vector<ChangeRule>> select_rules(const RuleMap& map) const = 0;
   virtual std::vector<std::string> command_for(const ChangeRule& rule) const = 0;
+  // Has the leaders check the selected rules before the first one changes.
+  virtual Result<> check(const RuleMap& /*map*/, std::span<const ChangeRule> /*rules*/) const {
+    return {};
+  }
   // A warning about the existing rules together with the selected ones, or an empty string.
   virtual std::string warning_for(std::span<const ChangeRule> /*rules*/) const { return ""; }
+
+  bool dry_run_ = false;
 
  private:
   int run_on_stream(const Console& console, const CommonFlags& common) final {
@@ -90,6 +102,8 @@ class ChangeRulesCommand : public ChangeStreamCommand {
     if (!map) return report_error(console, common, map.error().text);
     const auto rules = select_rules(*map);
     if (!rules) return report_error(console, common, rules.error().text);
+    if (const auto may = check(*map, *rules); !may)
+      return report_error(console, common, may.error().text);
     std::vector<ChangeRule> all = map->rules;
     all.insert(all.end(), rules->begin(), rules->end());
     if (const std::string warning = warning_for(all); !warning.empty())
@@ -98,7 +112,9 @@ class ChangeRulesCommand : public ChangeStreamCommand {
     std::vector<std::string> done;
     for (const ChangeRule& rule : *rules) {
       const auto reply =
-          client.command({.args = command_for(rule), .retry = Retry::kSafe, .key_at = 2});
+          dry_run_
+              ? Reply()
+              : client.command({.args = command_for(rule), .retry = Retry::kSafe, .key_at = 2});
       if (!reply && done.empty())
         return report_failure(console, common, reply.error(),
                               "It is safe to run the command again");
@@ -111,7 +127,9 @@ class ChangeRulesCommand : public ChangeStreamCommand {
       done.push_back(rule.stream);
       if (!common.json) console.out(rule.stream + "\n");
     }
-    if (common.json) console.out(dump({{"ok", true}, {"streams", done}}));
+    nlohmann::json object = {{"ok", true}, {"streams", done}};
+    if (dry_run_) object["dry_run"] = true;
+    if (common.json) console.out(dump(object));
     return kExitOk;
   }
 };
@@ -155,6 +173,21 @@ class ChangesCreateCommand : public ChangeRulesCommand {
           printable_key(rule.stream)));
     }
     return rules;
+  }
+
+  Result<> check(const RuleMap& map, std::span<const ChangeRule> rules) const override {
+    // Until the upgrade is finished, any leader may be of a release that lacks DRYRUN.
+    const auto is_old = [](const ShardReport& shard) {
+      return shard.cluster_version < kShardRecoveryVersion;
+    };
+    if (!dry_run_ && (rules.size() == 1 || std::ranges::any_of(map.shards, is_old))) return {};
+    ClusterClient client(nodes_, options_);
+    for (const ChangeRule& rule : rules) {
+      std::vector<std::string> args = command_for(rule);
+      args.emplace_back("DRYRUN");
+      RAFTKV_TRY(client.command({.args = args, .retry = Retry::kSafe, .key_at = 2}));
+    }
+    return {};
   }
 
   std::string warning_for(std::span<const ChangeRule> rules) const override {

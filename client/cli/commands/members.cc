@@ -83,6 +83,7 @@ class ChangeCommand : public CliCommand {
       Json object = json_of(*outcome);
       object["ok"] = true;
       object["seconds"] = took;
+      if (dry_run_) object["dry_run"] = true;
       console.out(dump(object, 2));
     } else {
       console.out(success_message(*outcome, took));
@@ -97,6 +98,8 @@ class ChangeCommand : public CliCommand {
   virtual std::string success_message(const MembersView& view, double seconds) const = 0;
   // " --shard 2" for the commands in advice; empty if this command has no --shard.
   const std::string& shard_flag() const { return shard_flag_; }
+
+  bool dry_run_ = false;
 
  private:
   int64_t deadline_s_;
@@ -181,8 +184,8 @@ class AddCommand : public ChangeCommand {
 
 std::string advice_after_removal(int64_t id) {
   return fmt::format(
-      "Next: stop node {} if it is running, and delete its data directory. A new node must use a "
-      "new ID.\n",
+      "Next: stop node {} if it is running, and keep its data until 'raftkv-cli doctor' reports "
+      "that all is well. A new node must use a new ID.\n",
       id);
 }
 
@@ -200,13 +203,14 @@ class RemoveCommand : public ChangeCommand {
     flags.node_id("id", &id_, "the node to remove");
     flags.text("name", &node_name_,
                "select the node to remove by its --node_name instead of its ID");
+    flags.toggle("dry_run", &dry_run_, "run the checks, without changing anything");
     flags.toggle("missing-ok", &missing_ok_, "succeed even if there is no such member");
     flags.toggle("force", &force_,
                  "proceed even if too few of the remaining nodes are reachable to form a quorum");
   }
   ClusterChange::Outcome execute(ClusterChange& change) override {
     if (node_name_.empty() && !missing_ok_)
-      return change.remove(static_cast<uint64_t>(id_), force_);
+      return change.remove(static_cast<uint64_t>(id_), force_, dry_run_);
     const auto now = change.view();
     if (!now) return now;
     // During a replacement two members have the same name: skip the one that is leaving.
@@ -215,7 +219,7 @@ class RemoveCommand : public ChangeCommand {
       return one.name == node_name_ && one.role != "leaving";
     });
     id_ = member == now->members.end() ? 0 : static_cast<int64_t>(member->id);
-    if (id_ != 0) return change.remove(member->id, force_);
+    if (id_ != 0) return change.remove(member->id, force_, dry_run_);
     if (missing_ok_) return now;
     return std::unexpected(
         Error{ErrorCode::kErrorReply,
@@ -223,6 +227,7 @@ class RemoveCommand : public ChangeCommand {
   }
   std::string success_message(const MembersView&, double seconds) const override {
     if (id_ == 0) return "no such member; nothing to remove.\n";
+    if (dry_run_) return fmt::format("node {} would be removed.\n", id_);
     return fmt::format(
         "node {} has been removed ({:.1f} s).\n{}", id_, seconds,
         node_name_.empty()
@@ -290,6 +295,7 @@ class ReplaceCommand : public ChangeCommand {
  protected:
   void declare_own_flags(Flags& flags) override {
     flags.required_node_id("id", &old_id_, "the node to remove");
+    flags.toggle("dry_run", &dry_run_, "run the checks, without changing anything");
     flags.required_node_id(
         "new_id", &new_id_,
         "the ID of the new node, which must not have been used in this cluster before");
@@ -303,6 +309,7 @@ class ReplaceCommand : public ChangeCommand {
     });
   }
   std::string success_message(const MembersView&, double seconds) const override {
+    if (dry_run_) return fmt::format("node {} would replace node {}.\n", new_id_, old_id_);
     return fmt::format("node {} has replaced node {} as a voter ({:.1f} s).\n{}", new_id_, old_id_,
                        seconds, old_is_elsewhere_ ? advice_after_removal(old_id_) : "");
   }
@@ -315,7 +322,7 @@ class ReplaceCommand : public ChangeCommand {
     const auto before = RAFTKV_TRY(change.view());
     const MemberView* old = before.find(old_id);
     // An earlier attempt that was interrupted may have done the first half already.
-    if (old == nullptr && before.find(new_id) == nullptr && !removed_here_) {
+    if (old == nullptr && before.find(new_id) == nullptr) {
       return std::unexpected(
           Error{ErrorCode::kErrorReply,
                 fmt::format("node {} is not a member; use 'raftkv-cli members add' to add node {}",
@@ -323,9 +330,20 @@ class ReplaceCommand : public ChangeCommand {
     }
     const bool same_address = old != nullptr && (old->client == client || old->peer == peer);
     old_is_elsewhere_ = old != nullptr && !same_address;
+    const MemberView* known = before.find(new_id);
+    if (old_id == new_id ||
+        (known != nullptr && (known->client != client || known->peer != peer))) {
+      return std::unexpected(
+          Error{ErrorCode::kErrorReply,
+                fmt::format("node {} is already a member at {}; use a new ID for --new_id", new_id,
+                            known->client)});
+    }
+    if (known == nullptr && (dry_run_ || before.supported_version != 0))
+      RAFTKV_TRY(change.check_replacement(old_id, new_id, client, peer));
+    // A new voter that is added first makes up for the old one in the quorum.
+    if (dry_run_) return same_address ? change.remove(old_id, force_, true) : before;
     if (same_address) {
       RAFTKV_TRY(change.remove(old_id, force_));
-      removed_here_ = true;
       return change.add(new_id, client, peer, true);
     }
     auto added = change.add(new_id, client, peer, true);
@@ -337,9 +355,8 @@ class ReplaceCommand : public ChangeCommand {
   int64_t new_id_ = 0;
   AddressFlags addresses_;
   bool force_ = false;
-  bool removed_here_ = false;
   // True if the old node's addresses differ from the new one's. Only then is the operator told to
-  // stop it and delete its data directory, which could otherwise be the new node's.
+  // stop it, because the process at those addresses is otherwise the new node.
   bool old_is_elsewhere_ = false;
 };
 

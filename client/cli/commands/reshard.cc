@@ -226,7 +226,6 @@ class ShardsAbortCommand : public ReshardCommand {
   }
 
   Result<std::string> finish(Resharder& resharder, size_t) override {
-    if (!importing_.empty()) RAFTKV_TRY(resharder.check_logins());
     const auto slots = dry_run_ ? importing_ : resharder.abort_all();
     Result<> done = without_value(slots);
     if (done && !dry_run_) done = resharder.settle();

@@ -5,11 +5,11 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
-#include "client/changes/stream_parts.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/output/json_text.h"
 #include "client/cli/output/text_table.h"
 #include "client/shards/shard_joins.h"
+#include "storage/archive/shard_files.h"
 
 namespace raftkv::client {
 namespace {
@@ -57,20 +57,6 @@ Result<> check_served_once(ClusterAdmin& cluster) {
       return shard->error("sees slots that have no owner or two owners; run 'raftkv-cli doctor'");
   }
   return cluster.check_coverage();
-}
-
-// Only the lost shard knew its rules, so the parts on other shards are the only trace of them.
-std::string note_on_change_streams(const std::vector<Address>& nodes,
-                                   std::chrono::milliseconds timeout) {
-  std::string text =
-      "\nIf you use change streams, check 'raftkv-cli changes list': a recovered shard has only "
-      "the rules that are in its data.";
-  auto cluster = ClusterAdmin::open(nodes, timeout);
-  if (!cluster) return text;
-  for (const auto& [what, advice] :
-       find_missing_parts(*cluster).value_or(std::vector<MissingParts>()))
-    text += fmt::format("\nWarning: {} {}", what, advice);
-  return text;
 }
 
 class ShardsListCommand : public CliCommand {
@@ -154,6 +140,18 @@ Result<> check_one_shard(const std::vector<Address>& addresses, const ShardAdmin
   return {};
 }
 
+Result<Topology> read_predecessor(const std::string& text, std::chrono::milliseconds timeout) {
+  Topology topology;
+  if (text.ends_with(".rdb")) {
+    topology = RAFTKV_TRY(storage::read_shard_record(text)).topology;
+  } else {
+    const auto addresses = RAFTKV_TRY(parse_addresses(text));
+    topology = RAFTKV_TRY(ShardAdmin::open(addresses, timeout)).record().topology;
+  }
+  if (!topology.cluster_id.empty()) return topology;
+  return std::unexpected(text + " does not belong to a sharded cluster; stop its nodes yourself");
+}
+
 // A command that takes one address for each of several shards.
 class ShardsJoinCommand : public CliCommand {
  public:
@@ -173,8 +171,14 @@ class ShardsJoinCommand : public CliCommand {
     }
     if (kind_ == Kind::kCreate) {
       flags.toggle("supersede", &options_.supersede,
-                   "make any running shards of the cluster that was backed up stop serving. Never "
-                   "use this in a restore drill");
+                   "make any running shards of the cluster that was backed up, and of each "
+                   "--predecessor, stop serving. Never use this in a restore drill");
+      flags.texts("predecessor", &predecessors_,
+                  "another cluster that may serve the same slots: host:port of one of its nodes, "
+                  "or an .rdb file restored from its latest backup");
+      flags.toggle(
+          "forget_predecessors", &options_.forget_predecessors,
+          "stop watching the addresses of earlier clusters, once their nodes are gone for good");
     }
     flags.toggle("force", &options_.force,
                  kind_ == Kind::kAdd
@@ -184,7 +188,8 @@ class ShardsJoinCommand : public CliCommand {
                                             "overwritten, or if the data for some slots is missing"
                                           : "proceed even if another shard's archive may contain "
                                             "keys that are missing from the replacement shards, or "
-                                            "if these would delete keys or leave import mode");
+                                            "if these would delete keys, or do not match the "
+                                            "cluster's version, change streams or migration");
     flags.toggle("dry_run", &options_.dry_run,
                  "run the checks and show what would be done, without changing anything");
   }
@@ -202,6 +207,12 @@ class ShardsJoinCommand : public CliCommand {
           kExitUsage);
     }
     const std::chrono::milliseconds timeout = common.timeout();
+    for (const std::string& text : predecessors_) {
+      const auto topology = read_predecessor(text, timeout);
+      if (!topology)
+        return finish(std::unexpected("--predecessor: " + topology.error().text), kExitFailed);
+      options_.predecessors.push_back(*topology);
+    }
     std::vector<ShardAdmin> groups;
     for (const std::string& text : addresses_) {
       const auto addresses = parse_addresses(text);
@@ -212,11 +223,7 @@ class ShardsJoinCommand : public CliCommand {
         return finish(std::unexpected(one.error()), kExitUsage);
       groups.push_back(*std::move(group));
     }
-    const std::vector<Address> joining = groups.front().nodes();
-    auto outcome = join(std::move(groups), nodes, timeout);
-    if (outcome && !outcome->fates.empty() && !options_.dry_run)
-      outcome->text += note_on_change_streams(joining, timeout);
-    return finish(outcome, kExitFailed);
+    return finish(join(std::move(groups), nodes, timeout), kExitFailed);
   }
 
  private:
@@ -230,6 +237,7 @@ class ShardsJoinCommand : public CliCommand {
 
   const Kind kind_;
   std::vector<std::string> addresses_;
+  std::vector<std::string> predecessors_;
   JoinOptions options_;
   bool accepts_loss_ = false;
 };

@@ -61,7 +61,10 @@ class UpgradeCommand : public CliCommand {
  public:
   explicit UpgradeCommand(bool finishes) : is_finish_command_(finishes) {}
 
-  void declare(Flags&) override {}
+  void declare(Flags& flags) override {
+    if (is_finish_command_)
+      flags.toggle("dry_run", &dry_run_, "run the checks, without changing anything");
+  }
   bool takes_shard() const override { return true; }
 
   int run(const Console& console, const std::vector<Address>& nodes,
@@ -74,6 +77,19 @@ class UpgradeCommand : public CliCommand {
             "the upgrade must be finished on shard 1 last; run this command without --shard");
     }
     if (!shards) return report_error(console, common, shards.error().text);
+    if (is_finish_command_ && (dry_run_ || shards->size() > 1)) {
+      for (const ProbedShard& shard : *shards) {
+        if (const auto may = check(shard.nodes, common.timeout()); !may)
+          return report_error(
+              console, common,
+              fmt::format("shard {}: {}. Nothing was changed", shard.number, may.error().text));
+      }
+    }
+    if (dry_run_) {
+      console.out(common.json ? dump({{"ok", true}, {"dry_run", true}})
+                              : "The upgrade can be finished. Nothing was changed.\n");
+      return kExitOk;
+    }
     // Shard 1 orders the changes of users, libraries and settings. None of these may be too new for
     // another shard.
     if (is_finish_command_) std::ranges::rotate(*shards, shards->begin() + 1);
@@ -90,6 +106,20 @@ class UpgradeCommand : public CliCommand {
   }
 
  private:
+  Result<> check(const std::vector<Address>& nodes, std::chrono::milliseconds timeout) const {
+    constexpr int64_t kDryRunVersion = 3;
+    ClusterClient client(fastest_first(nodes, timeout), {.command_timeout = timeout});
+    const Versions versions =
+        parse_versions(RAFTKV_TRY(client.command({"RAFT.UPGRADE", "STATUS"}, Retry::kRead)));
+    for (const auto& [id, version] : versions.supported) {
+      if (version == 0 || version >= kDryRunVersion) continue;
+      if (!dry_run_) return {};
+      return std::unexpected(
+          fmt::format("node {} supports only cluster version {}; upgrade it first", id, version));
+    }
+    return without_value(client.command({"RAFT.UPGRADE", "FINISH", "DRYRUN"}, Retry::kSafe));
+  }
+
   int run_on(const Console& console, const std::vector<Address>& nodes,
              const CommonFlags& common) const {
     const std::chrono::milliseconds timeout = common.timeout();
@@ -106,6 +136,7 @@ class UpgradeCommand : public CliCommand {
   }
 
   const bool is_finish_command_;
+  bool dry_run_ = false;
 };
 
 }  // namespace

@@ -40,6 +40,7 @@ Result<ShardReport> parse_shard_report(const Reply& reply, std::chrono::millisec
                      .has_slot_conflict = reply.field("slot_conflict").integer != 0,
                      .time_ms = reply.field("time_ms").integer,
                      .cluster_version = reply.field("cluster_version").integer,
+                     .supported_version = reply.field("supports").integer,
                      .cross_slot_calls = reply.field("cross_slot_calls").integer,
                      .plain_clients = reply.field("plain_clients").integer,
                      .refuses_copies = reply.field("refuses_copies").integer != 0,

@@ -33,6 +33,7 @@ struct ShardReport {
   int64_t time_ms = 0;             // the shard's Unix time
   int64_t cluster_version = 0;
   // Of the node that has answered.
+  int64_t supported_version = 0;  // 0: its release is older than 1.2
   int64_t cross_slot_calls = 0;
   int64_t plain_clients = 0;    // at its standalone or Sentinel port
   bool refuses_copies = false;  // it has too little disk space for the snapshot of a move

@@ -49,7 +49,8 @@ constexpr ArgDoc kChangeRuleArguments[] = {arg::key("key"),
                                            arg::integer("stream-bytes", "MAXBYTES").optional(),
                                            arg::token("keep", "KEEP").optional(),
                                            arg::string("range", "SLOTS").optional(),
-                                           arg::token("update", "UPDATE").optional()};
+                                           arg::token("update", "UPDATE").optional(),
+                                           arg::token("dryrun", "DRYRUN").optional()};
 constexpr ArgDoc kDroppedEventsArguments[] = {arg::key("key"), arg::integer("count")};
 
 constexpr CommandFlags kChangesFlags = kAdmin | kNoScript | kNoMulti | kStateMachine;
@@ -68,7 +69,8 @@ constexpr CommandSpec kChangesSubcommands[] = {
      .complexity = "O(N), where N is the number of rules",
      .arguments = kChangeRuleArguments,
      .remark = "Requires permission to read all keys. Does nothing if the rule is unchanged. "
-               "Omitted options return to their defaults, unless you specify `UPDATE`.",
+               "Omitted options return to their defaults, unless you specify `UPDATE`. `DRYRUN` "
+               "only runs the checks.",
      .validate = validate_change_rule,
      .reads_any_key = [](Args) { return ""; },
      .audited = true},
@@ -113,8 +115,14 @@ constexpr CommandSpec kChangesSubcommands[] = {
     help_subcommand("raft", "7.0.0"),
 };
 
-// Applies the options to `rule`. Sets `updates` if UPDATE is among them.
-Result<ChangeRule> apply_rule_options(Args args, ChangeRule rule, bool& updates) {
+// The options that are not part of the rule.
+struct RuleCallMode {
+  bool updates = false;
+  bool dry_run = false;
+};
+
+// Applies the options to `rule` and `mode`.
+Result<ChangeRule> apply_rule_options(Args args, ChangeRule rule, RuleCallMode& mode) {
   ArgReader in(args, kChangeStreamAt);
   rule.stream = in.word();
   const SlotRange old_prefix_slots = slots_of_prefix(rule.prefix);
@@ -134,10 +142,11 @@ Result<ChangeRule> apply_rule_options(Args args, ChangeRule rule, bool& updates)
       rule.bytes_max = read_rule_size(in, "MAXBYTES");
     } else if (in.option("SLOTS", 1)) {
       slots = read_rule_slots(in);
-    } else if (!in.flag("KEEP", rule.keep) && !in.flag("UPDATE", updates)) {
+    } else if (!in.flag("KEEP", rule.keep) && !in.flag("UPDATE", mode.updates) &&
+               !in.flag("DRYRUN", mode.dry_run)) {
       in.fail(
           fmt::format("ERR syntax error at {}; the options are PREFIX prefix, ONLY op,..., "
-                      "VALUES bytes, MAXBYTES bytes, KEEP, SLOTS first-last and UPDATE",
+                      "VALUES bytes, MAXBYTES bytes, KEEP, SLOTS first-last, UPDATE and DRYRUN",
                       printable_key(in.peek())));
     }
   }
@@ -158,14 +167,19 @@ std::string change_ops_text(const ChangeRule& rule) {
 }  // namespace
 
 Result<ChangeRule> parse_change_rule(Args args, uint32_t database) {
-  bool updates = false;
-  return apply_rule_options(args, {.database = database}, updates);
+  RuleCallMode mode;
+  return apply_rule_options(args, {.database = database}, mode);
+}
+
+bool is_rule_dry_run(Args args) {
+  RuleCallMode mode;
+  return apply_rule_options(args, {}, mode).has_value() && mode.dry_run;
 }
 
 Result<std::vector<std::string>> change_rule_for_log(Args args, const ChangeRule* old) {
-  bool updates = false;
-  const auto rule = apply_rule_options(args, old != nullptr ? *old : ChangeRule(), updates);
-  if (!updates) return std::vector<std::string>(args.begin(), args.end());
+  RuleCallMode mode;
+  const auto rule = apply_rule_options(args, old != nullptr ? *old : ChangeRule(), mode);
+  if (!mode.updates) return std::vector<std::string>(args.begin(), args.end());
   if (old == nullptr) {
     return std::unexpected(
         fmt::format("ERR {} has no rule in this database; omit UPDATE to create one",

@@ -18,6 +18,8 @@ inline constexpr size_t kChangeStreamAt = 2;  // the index of the key argument
 
 // The rule of RAFT.CHANGES SET. The error is a reply.
 Result<ChangeRule> parse_change_rule(Args args, uint32_t database);
+// True if a valid RAFT.CHANGES SET has the option DRYRUN. Such a call is never logged.
+bool is_rule_dry_run(Args args);
 // Returns a valid RAFT.CHANGES SET as it is logged: UPDATE is replaced by the options of `old`, the
 // stream's current rule or null, which every release can replay. The error is a reply.
 Result<std::vector<std::string>> change_rule_for_log(Args args, const ChangeRule* old);

@@ -11,6 +11,7 @@
 #include "server/command/core/local_text.h"
 #include "server/stats/event_log.h"
 #include "server/stats/finding.h"
+#include "storage/data/cluster_version.h"
 
 namespace raftkv::server {
 namespace {
@@ -55,13 +56,14 @@ void members_list(LocalContext& context) {
   const raft::Status status = host.cluster.raft_status();
   const MembershipStatus membership = host.cluster.membership();
   resp::ReplyWriter& reply = context.reply;
-  reply.map(7);
+  reply.map(8);
   text_field(reply, "shard_id", host.cluster.shard_id());
   number_field(reply, "answered_by", host.cluster.self_id());
   number_field(reply, "leader", status.leader);
   number_field(reply, "term", status.term);
   number_field(reply, "index", membership.index);
   text_field(reply, "phase", membership_phase_text(membership));
+  number_field(reply, "supports", data::newest_cluster_version());
   reply.bulk("members");
   reply.array(host.cluster.members().size());
   for (const Member& member : host.cluster.members())
@@ -126,11 +128,14 @@ constexpr ArgDoc kEvictArguments[] = {arg::one_of("scope", kEvictionScopes), arg
 constexpr ArgDoc kEventsArguments[] = {arg::integer("time-us", "SINCE").optional()};
 constexpr ArgDoc kAddArguments[] = {arg::integer("id"), arg::string("client-address"),
                                     arg::string("peer-address"),
-                                    arg::token("nopromote", "NOPROMOTE").optional()};
+                                    arg::token("nopromote", "NOPROMOTE").optional(),
+                                    arg::integer("replaced-id", "DRYRUN").optional()};
 constexpr ArgDoc kUpdateArguments[] = {arg::integer("id"), arg::string("client-address"),
                                        arg::string("peer-address"),
                                        arg::token("force", "FORCE").optional()};
 constexpr ArgDoc kVoterArguments[] = {arg::integer("id"), arg::token("force", "FORCE").optional()};
+constexpr ArgDoc kDryRunArgument = arg::token("dryrun", "DRYRUN").optional();
+constexpr ArgDoc kRemoveArguments[] = {kVoterArguments[0], kVoterArguments[1], kDryRunArgument};
 constexpr ArgDoc kTransferArguments[] = {arg::integer("id").optional()};
 constexpr ArgDoc kResetClockArguments[] = {arg::token("confirm", "CONFIRM").optional()};
 
@@ -164,7 +169,9 @@ std::span<const CommandSpec> members_subcommands() {
        .arguments = kAddArguments,
        .remark = "Returns `OK` once the change is committed. With `NOPROMOTE`, the node remains "
                  "a learner until you run `RAFT.MEMBERS PROMOTE`. Returns `MOVED` on a follower, "
-                 "and `TRYAGAIN` while another membership change is in progress.",
+                 "and `TRYAGAIN` while another membership change is in progress. `DRYRUN` only "
+                 "runs the checks, as if the member `replaced-id` had been removed; it cannot be "
+                 "combined with `NOPROMOTE`.",
        .audited = true},
       {.name = "remove",
        .arity = -3,
@@ -175,9 +182,9 @@ std::span<const CommandSpec> members_subcommands() {
        .summary = "Removes a node from the cluster.",
        .since = "7.0.0",
        .complexity = "O(N), where N is the number of members",
-       .arguments = kVoterArguments,
+       .arguments = kRemoveArguments,
        .remark = "A majority of the remaining voters must be reachable; "
-                 "`FORCE` skips this check. "
+                 "`FORCE` skips this check. `DRYRUN` only runs the checks. "
                  "If the node is the leader, it transfers leadership first.",
        .audited = true},
       {.name = "promote",
@@ -228,7 +235,7 @@ std::span<const CommandSpec> upgrade_subcommands() {
                  "the member's `supports` field is 0.",
        .tips = "nondeterministic_output"},
       {.name = "finish",
-       .arity = 2,
+       .arity = -2,
        .flags = kClusterChangeFlags,
        .keys = {},
        .session = SessionOperation::kFinishUpgrade,
@@ -236,9 +243,11 @@ std::span<const CommandSpec> upgrade_subcommands() {
        .summary = "Upgrades the cluster version to the latest version that all members support.",
        .since = "7.0.0",
        .complexity = "O(N), where N is the number of members",
+       .arguments = {&kDryRunArgument, 1},
        .remark = "Afterwards, no node can be downgraded to an older release. "
                  "All members must be running, including learners. "
-                 "Returns `OK` once the change is committed, or if there is nothing to do.",
+                 "Returns `OK` once the change is committed, or if there is nothing to do. "
+                 "`DRYRUN` only runs the checks.",
        .audited = true},
       help_subcommand("raft", "7.0.0"),
   };

@@ -127,6 +127,11 @@ raft::SnapshotMeta Consensus::snapshot_meta(raft::Index index) const {
   return shared_.node().snapshot_meta(index);
 }
 
+std::optional<raft::Term> Consensus::term_at(raft::Index index) const {
+  const std::lock_guard lock(ports_.consensus_lock());
+  return shared_.node().term_at(index);
+}
+
 bool Consensus::wants_snapshot(const raft::SnapshotMeta& meta) const {
   const std::lock_guard lock(ports_.consensus_lock());
   return shared_.node().wants_snapshot(meta);

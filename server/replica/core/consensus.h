@@ -106,6 +106,7 @@ class Consensus {
   // Asks the core only if this thread has used it since the answer was last no.
   bool has_ready(bool with_apply = true);
   raft::SnapshotMeta snapshot_meta(raft::Index index) const;
+  std::optional<raft::Term> term_at(raft::Index index) const;
   bool wants_snapshot(const raft::SnapshotMeta& meta) const;
 
   // --- changes ------------------------------------------------------------------------------

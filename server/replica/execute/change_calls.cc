@@ -119,6 +119,7 @@ void Item::change_rule(const CommandSpec& spec, Args args, uint32_t database,
   const ChangeRule rule = sets ? *parse_change_rule(logged, database) : old;
   if (sets) {
     if (const std::string error = validate_rule(rule); !error.empty()) return stop(error);
+    if (is_rule_dry_run(args)) return reply.ok();
   }
   run_write(spec, logged, database, reply, caller);
   if (!wrote()) return;

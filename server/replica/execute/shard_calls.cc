@@ -6,6 +6,7 @@
 #include "server/command/core/local_text.h"
 #include "server/replica/execute/item.h"
 #include "server/stats/shard_status.h"
+#include "storage/data/cluster_version.h"
 
 namespace raftkv::server {
 
@@ -129,7 +130,7 @@ void Item::show_shard(const CommandSpec& spec, resp::ReplyWriter& reply) {
   const bool password_required = host.services.access().password_required();
   const bool password_in_log = users.changes != 0 && !users.find(acl::kDefaultUser)->nopass();
   const ShardLink* own = link_to(shard.number(), host.cluster.shard_links());
-  reply.map(17);
+  reply.map(18);
   number_field(reply, "number", shard.number());
   text_field(reply, "phase", name_of(shard.phase()));
   text_field(reply, "record", shard.record().encode());
@@ -147,6 +148,7 @@ void Item::show_shard(const CommandSpec& spec, resp::ReplyWriter& reply) {
   number_field(reply, "refuses_copies", feed_.lacks_space_for_copy() ? 1 : 0);
   number_field(reply, "time_ms", static_cast<uint64_t>(clock_.now - state_.unix_epoch()));
   number_field(reply, "cluster_version", state_.cluster_version());
+  number_field(reply, "supports", data::newest_cluster_version());
   number_field(reply, "cross_slot_calls", state_.counter().stats().cross_slot_calls);
   number_field(reply, "plain_clients", plain_clients);
   text_field(reply, "password", !password_required ? "none" : password_in_log ? "shared" : "own");

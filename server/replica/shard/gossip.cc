@@ -96,7 +96,8 @@ void Gossip::on_topology(const ShardPeers::Received& received, std::string_view 
   if (!received.listed) return on_unlisted_topology(received, node, *theirs);
   const uint64_t own_version = shard_.record().shared_version;
   Contact& contact = contacts_.at(number);
-  contact.due |= is_silent(number) || shared_version < own_version;
+  contact.due |= is_silent(number) || contact.node != id || shared_version < own_version;
+  if (contact.heard_us == 0) report_us_ = 0;  // see has_passed_revert_check()
   contact.heard_us = consensus_.monotonic_us();
   contact.node = id;
   // A shard that has left is only kept informed. It may have users that were lost when shard 1 was
@@ -162,6 +163,23 @@ bool Gossip::hears_no_shard() const {
   return std::ranges::all_of(shard_.topology().live_shards(), [this](uint32_t number) {
     return number == shard_.number() || silent_us(number) >= kSilentShardUs;
   });
+}
+
+bool Gossip::has_partners() const {
+  return shard_.shares_state() || !shard_.topology().predecessors.nodes.empty();
+}
+
+// True once this leader has examined what the running shards know of its shard. Until then it may
+// be a reverted copy, whose position and revision would be evidence against the current disks.
+bool Gossip::has_passed_revert_check() const {
+  bool has_heard_any = false;
+  for (const uint32_t number : shard_.topology().live_shards()) {
+    if (number == shard_.number()) continue;
+    const bool has_heard = contacts_.at(number).heard_us != 0;
+    if (!has_heard && silent_us(number) < kShardSilenceUs) return false;
+    has_heard_any |= has_heard;
+  }
+  return has_heard_any && !revert_check_.has_evidence();
 }
 
 void Gossip::dispute() {
@@ -230,10 +248,12 @@ void Gossip::write() {
         import->slots & shard_.record().owned() & shard_.topology().slots.slots_at(import->epoch);
     if (!slots.empty()) write_commands({{"RAFT.SHARD", "FENCE", slots.text()}});
   }
-  if (!shard_.shares_state()) return;
+  if (!has_partners()) return;
   skip_lost_versions();
   write_settled();
-  if (consensus_.monotonic_us() >= report_us_) write_own_report();
+  // Change stream rules move with their slots.
+  if (consensus_.monotonic_us() >= report_us_ || sent_revision_ != shard_.revision())
+    write_own_report();
 }
 
 void Gossip::write_news(uint32_t sender, bool disk_full) {
@@ -246,7 +266,8 @@ void Gossip::write_news(uint32_t sender, bool disk_full) {
     }
   }
   if (!contact.topology) return;
-  const Topology merged = shard_.record().merged_with(*contact.topology, sender);
+  const Topology merged =
+      shard_.record().merged_with(contact.topology->for_version(state_.cluster_version()), sender);
   if (shard_.must_delay(merged, consensus_.log_now_ms() - state_.unix_epoch())) {
     has_news_ = true;
     return;
@@ -289,6 +310,18 @@ void Gossip::write_settled() {
                    std::to_string(record.definitions_version), "1"}});
 }
 
+// Each shard logs the entries of all others, so none may be at an older cluster version.
+bool Gossip::may_report_rules() const {
+  const auto is_upgraded = [this](uint32_t number) {
+    if (number == shard_.number()) return state_.cluster_version() >= kShardRecoveryVersion;
+    const std::optional<ShardSummary>& summary = contacts_.at(number).summary;
+    return summary && summary->cluster_version >= kShardRecoveryVersion;
+  };
+  return shard_.record().self().rules_digest != 0 ||
+         (state_.change_rules().size() != 0 &&
+          std::ranges::all_of(shard_.topology().live_shards(), is_upgraded));
+}
+
 void Gossip::write_own_report() {
   report_us_ = consensus_.monotonic_us() + kGossipIntervalUs;
   Topology topology = shard_.topology();
@@ -298,8 +331,19 @@ void Gossip::write_own_report() {
   self.nodes.clear();
   for (const Member& member : members_.all())
     self.nodes.push_back(shard_node_of(consensus_.ports().reached(member)));
-  if (topology == shard_.topology() || self.nodes.empty()) return;
-  ++self.revision;
+  if (may_report_rules()) {
+    const SlotSet owned = shard_.record().owned();
+    self.rules_digest = digest_of_rules(state_.change_rules().within(owned), owned);
+  }
+  const ShardInfo& logged = shard_.record().self();
+  // The others cannot answer a shard whose addresses they lack, and release 1.1 answers only the
+  // leader that it has logged.
+  const bool may_report = has_passed_revert_check() || self.nodes != logged.nodes ||
+                          logged.revision == 0 || state_.cluster_version() < kShardRecoveryVersion;
+  if (!may_report || self.nodes.empty()) self = logged;
+  if (self != logged) ++self.revision;
+  topology.predecessors = rivals_.predecessors();
+  if (topology == shard_.topology()) return;
   write_commands({{"RAFT.SHARD", "LEARN", topology.encode()}});
 }
 
@@ -329,7 +373,6 @@ std::string Gossip::topology_message() const {
 }
 
 void Gossip::send() {
-  rivals_.remember_predecessor();
   if (!is_active() || !is_committed()) return;
   forget_outdated();
   const raft::MonotonicUs now_us = consensus_.monotonic_us();
@@ -338,7 +381,7 @@ void Gossip::send() {
   if (to_all) {
     send_us_ = now_us + kGossipIntervalUs;
     check_coverage();
-    rivals_.notify_predecessor();
+    rivals_.notify_predecessors();
   }
   std::string message;
   for (const auto& [number, shard] : shard_.topology().shards) {
@@ -353,14 +396,14 @@ void Gossip::send() {
     if (message.empty()) message = topology_message();
     for (const ShardNode& node : shard.nodes) {
       if (!is_silent(number) && &node != &shard.leader_node() && node.id != contact.node) continue;
-      peers_.send(number, node, revert_check_.position_message(number));
+      peers_.send(number, node, revert_check_.position_message(number, has_passed_revert_check()));
       peers_.send(number, node, message);
     }
   }
 }
 
 raft::MonotonicUs Gossip::next_deadline() const {
-  if (!shard_.shares_state() || !is_active() || !is_committed()) return UINT64_MAX;
+  if (!has_partners() || !is_active() || !is_committed()) return UINT64_MAX;
   const bool polls = (has_news_ || revert_check_.has_evidence()) && executor_.may_write() &&
                      !consensus_.ports().disk_full();
   return polls ? consensus_.monotonic_us() + kTakeoverPollUs : send_us_;
@@ -443,7 +486,7 @@ std::string Gossip::slot_conflict() const {
 }
 
 // Shard 1 finishes last: it orders the changes of the shared state, which all must understand.
-std::string Gossip::upgrade_obstacle(uint32_t version) const {
+std::string Gossip::upgrade_obstacle(uint32_t version, bool dry_run) const {
   const bool raises = version > state_.cluster_version();
   if (!shard_.shares_state()) return "";
   for (const uint32_t number : shard_.topology().live_shards()) {
@@ -464,7 +507,7 @@ std::string Gossip::upgrade_obstacle(uint32_t version) const {
           "nodes in every shard first",
           number, supported, shard_.number(), version);
     }
-    if (raises && shard_.number() == 1 && theirs->cluster_version < version)
+    if (raises && !dry_run && shard_.number() == 1 && theirs->cluster_version < version)
       return fmt::format(
           "TRYAGAIN shard {} has not finished the upgrade yet; shard 1 must be the last shard to "
           "finish it",

@@ -65,8 +65,9 @@ class Gossip {
   // Why this node has last stopped its shard as reverted or superseded. Empty if it has not.
   const std::string& suspension() const { return suspension_; }
   // Empty if the other shards let this one raise its cluster version to `version`, which all its
-  // members support; else the error for RAFT.UPGRADE FINISH.
-  std::string upgrade_obstacle(uint32_t version) const;
+  // members support; else the error for RAFT.UPGRADE FINISH. A dry run assumes that the others
+  // finish before shard 1.
+  std::string upgrade_obstacle(uint32_t version, bool dry_run = false) const;
 
   // True for some seconds after a group that this one does not list has said that another group
   // stands for this shard. Such a claim can't be verified, so it does not enter the log.
@@ -109,6 +110,9 @@ class Gossip {
   uint64_t silent_us(uint32_t shard) const;
   uint64_t heard_shards() const;
   bool hears_no_shard() const;
+  bool has_partners() const;
+  bool has_passed_revert_check() const;
+  bool may_report_rules() const;
   void dispute();
   bool dispute_has_ended();
   bool is_outdated();

@@ -32,11 +32,11 @@ LeaderPosition RevertCheck::own_position() const {
   return {consensus_.leading_term(), term_start_, consensus_.commit_index()};
 }
 
-std::string RevertCheck::position_message(uint32_t shard) const {
+std::string RevertCheck::position_message(uint32_t shard, bool with_own) const {
   std::string message(1, static_cast<char>(SideMessageType::kLogPosition));
   // A leader that was deposed in this turn may already have the commit index of its successor.
   const bool leads = consensus_.term() == consensus_.leading_term();
-  put_log_position(message, leads ? own_position() : LeaderPosition());
+  put_log_position(message, leads && with_own ? own_position() : LeaderPosition());
   put_varint(message, heard_.at(shard).grant_token);
   put_log_position(message, heard_.at(shard).position);
   return message;
@@ -56,11 +56,14 @@ void RevertCheck::on_position(const ShardPeers::Received& received, std::string_
   if (known.grant_token != theirs.grant_token || theirs.position.includes(known.position))
     known = theirs;
   if (ours.grant_token != tokens || accepted_by_[sender]) return;
-  if (own_position().includes(ours.position)) {
-    accepted_by_[sender] = ours.position.term == consensus_.leading_term();
+  // Elections can make a reverted log long enough, but they fill it with entries of other terms.
+  const auto [term, term_start, commit] = ours.position;
+  const bool has_diverged =
+      term != 0 && commit >= term_start && consensus_.term_at(commit).value_or(term) != term;
+  if (own_position().includes(ours.position) && !has_diverged) {
+    accepted_by_[sender] = term == consensus_.leading_term();
   } else {
-    suspect(received, fmt::format("has seen it commit log entry {} in term {}",
-                                  ours.position.commit, ours.position.term));
+    suspect(received, fmt::format("has seen it commit log entry {} in term {}", commit, term));
   }
 }
 

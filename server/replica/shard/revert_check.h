@@ -32,8 +32,8 @@ class RevertCheck {
 
   // The rest is only for a ready leader of a shard that has joined.
 
-  // The kLogPosition message: this shard's position, and the last one heard from `shard`.
-  std::string position_message(uint32_t shard) const;
+  // The kLogPosition message: the last position heard from `shard`, and optionally this shard's.
+  std::string position_message(uint32_t shard, bool with_own) const;
   // Takes that message after its type, from a listed shard.
   void on_position(const ShardPeers::Received& received, std::string_view bytes);
   // `theirs` must list the sender.

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <map>
 #include <string>
+#include <string_view>
 
 #include "server/replica/group/shard_peers.h"
 
@@ -15,13 +16,13 @@ class RivalClusters {
   RivalClusters(const Consensus& consensus, const ShardState& shard, ShardPeers& peers)
       : consensus_(consensus), shard_(shard), peers_(peers) {}
 
-  // Call this in each turn of each node. A JOIN overwrites the addresses of the predecessor.
-  void remember_predecessor();
-
   // These two are only for a ready leader whose topology is committed.
-  void notify_predecessor();
+  void notify_predecessors();
   // Answers gossip or a notice. Returns true if the sender's cluster supersedes this one.
   bool on_message(const ShardPeers::Foreign& foreign);
+
+  // The logged predecessors, plus those of their nodes that their messages have since revealed.
+  Predecessors predecessors() const;
 
   // Names the rival shards that were heard within kSilentShardUs. Empty if there are none.
   std::string conflict() const;
@@ -32,13 +33,13 @@ class RivalClusters {
     std::string name;
   };
 
-  std::string notice(const std::string& receiver_cluster_id, bool is_reply) const;
+  // `in_reply_to`: a cluster ID, or empty.
+  std::string notice(std::string_view in_reply_to) const;
 
   const Consensus& consensus_;
   const ShardState& shard_;
   ShardPeers& peers_;
-  Topology predecessor_;
-  raft::MonotonicUs predecessor_seen_us_ = 0;
+  Predecessors discovered_;
   std::map<uint32_t, Rival> rivals_;  // by shard number
 };
 

@@ -177,6 +177,10 @@ void StateMachine::run_import_operation(StateOperation operation, DataContext& c
 void StateMachine::run_shard_operation(StateOperation operation, DataContext& context) {
   const ShardCall call = parse_shard_call(operation, context.args);
   if (!call.rules.empty() && !context.require_version(kChangeStreamsVersion)) return;
+  if (call.topology != call.topology.for_version(cluster_version()) &&
+      !context.require_version(kShardRecoveryVersion)) {
+    return;
+  }
   const bool was_importing = shard_.imports_slots();
   shard_.run(operation, call, context, import_);
   if (shard_.imports_slots() && !was_importing) change_rules_.set(call.rules, databases_.undo());

@@ -64,7 +64,7 @@ class Conflicts(RunbookTestCase):
         self.must("backup --to archive")
         self.sharded.add(2)
         self.sharded.start_shard(1, [self.restore(1)])
-        self.refused(f"shards create --supersede {self.sharded.address_of(1)}", "stop the nodes of all old shards")
+        self.refused(f"shards create --supersede {self.sharded.address_of(1)}", "--predecessor")
 
     def test_an_empty_shard_1_that_waits_to_join_takes_no_write(self):
         self.start(2, flags=["--wait_to_join"])
@@ -148,7 +148,7 @@ class Advice(RunbookTestCase):
         self.eventually(reader.output, "the first event")
         self.start_afresh(2)
         self.replace(2)
-        for output in (self.transcript, self.must("changes list")):
+        for output in (self.cli("doctor")[1], self.must("changes list")):
             self.assertIn("has no part for slots 8192-16383", output)
         self.assertEqual(reader.exit_code(), 1)
         self.assertIn("no longer exists", reader.output())

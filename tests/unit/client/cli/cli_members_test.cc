@@ -239,7 +239,7 @@ TEST(CliMembers, RemoveReportsWhatIsLeftToDo) {
   const CliRun run = cluster.run({"members", "remove", "--id", "1"});
   EXPECT_EQ(run.exit_code, kExitOk) << run.err;
   EXPECT_THAT(run.out, HasSubstr("node 1 has been removed"));
-  EXPECT_THAT(run.out, HasSubstr("delete its data directory"));
+  EXPECT_THAT(run.out, HasSubstr("keep its data"));
   const CliRun again = cluster.run({"members", "remove", "--id", "1"});
   EXPECT_EQ(again.exit_code, kExitFailed);
   EXPECT_THAT(again.err, HasSubstr("node 1 is not a member; the members are 2, 3"));

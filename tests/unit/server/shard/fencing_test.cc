@@ -19,10 +19,12 @@ class Fencing : public Shards {
     return copy;
   }
   // Restores shard 1 as a cluster of its own.
-  Shard& restore_cluster(const std::string& cluster_id) {
+  Shard& restore_cluster(const std::string& cluster_id, const std::string& predecessor,
+                         bool superseded) {
     Shard& copy = restore(s);
     exchange();
     Topology all{.cluster_id = cluster_id};
+    all.predecessors.nodes.insert({predecessor, {"old", 17001}, superseded});
     list_group(all, 1, copy.info(), 7);
     all.slots.assign(SlotSet::all(), {.shard = 1, .epoch = 1});
     EXPECT_EQ(join(copy, all), kOk);
@@ -77,9 +79,28 @@ TEST_F(Fencing, ARunningCopyDoesNotStopTheOriginal) {
   Shard& copy = copy_disks(t);
   for (Shard* other : {&s, &u}) delay(*other, copy);
   for (int i = 0; i < 30; ++i) ask(copy, "INCR {a}n");
-  fail_over(copy);
+  ShardRecord later = copy.record();
+  ++later.topology.shards.at(2).revision;
+  copy.state().shard().restore(later);
   run_ms(1200);
   ASSERT_GT(s.record().topology.find(2)->revision, t.record().self().revision);
+  EXPECT_EQ(t.phase(), ShardPhase::kServing);
+}
+
+TEST_F(Fencing, TheElectionsOfARevertedCopyDoNotStopTheCurrentDisks) {
+  for (int i = 0; i < 5; ++i) ask(t, "INCR {a}n");
+  run_ms(1200);
+  stop(t);
+  Shard& copy = copy_disks(t);
+  for (Shard* other : {&s, &u}) delay(*other, copy);
+  for (int i = 0; i < 20; ++i) fail_over(copy);
+  mend();
+  run_ms(1200);
+  EXPECT_EQ(copy.phase(), ShardPhase::kDetached);
+  stop(copy);
+  groups.push_back(&t);
+  fail_over(t);
+  run_ms(1200);
   EXPECT_EQ(t.phase(), ShardPhase::kServing);
 }
 
@@ -140,16 +161,35 @@ TEST_F(Fencing, AHandoffThatDoesNotArriveIsReported) {
 }
 
 TEST_F(Fencing, ARestoredClusterAndItsPredecessorBothReportTheConflict) {
-  Shard& copy = restore_cluster(random_id_);
+  Shard& copy = restore_cluster(random_id_, "one", false);
   EXPECT_THAT(conflict(copy), HasSubstr("shard 2 of cluster one"));
   EXPECT_THAT(conflict(t), HasSubstr("shard 1 of cluster aaaaaaaa"));
   EXPECT_EQ(t.phase(), ShardPhase::kServing);
 }
 
+TEST_F(Fencing, TwoRestoresOfOneBackupReportEachOtherAndBothServe) {
+  Shard& first = restore_cluster("first", "lost", true);
+  Shard& second = restore_cluster("second", "lost", true);
+  EXPECT_THAT(conflict(first), HasSubstr("cluster second"));
+  EXPECT_THAT(conflict(second), HasSubstr("cluster first"));
+  EXPECT_TRUE(first.serves_b() && second.serves_b());
+  EXPECT_EQ(conflict(t), "");
+}
+
+TEST_F(Fencing, APredecessorThatReturnsMuchLaterIsReported) {
+  for (Shard* shard : shards) stop(*shard);
+  Shard& copy = restore_cluster(random_id_, "one", false);
+  run_ms(40'000, 100);
+  drop();
+  groups.push_back(&t);
+  run_ms(1200);
+  EXPECT_THAT(conflict(copy), HasSubstr("shard 2 of cluster one"));
+}
+
 TEST_F(Fencing, AClusterStopsOnlyThePredecessorThatItNames) {
-  stop(restore_cluster(superseding_cluster_id(random_id_, "two")));
+  stop(restore_cluster(random_id_, "two", true));
   EXPECT_EQ(t.phase(), ShardPhase::kServing);
-  restore_cluster(superseding_cluster_id(random_id_, "one"));
+  restore_cluster(random_id_, "one", true);
   EXPECT_EQ(t.phase(), ShardPhase::kDetached);
 }
 

@@ -145,8 +145,10 @@ class Clusters : public testing::Test {
   bool deliver(const Shard& from, const ShardNode& to, const std::string& envelope) {
     bool reached = false;
     for (Shard* group : groups) {
-      if (group->number != (to.client_port - 7000U) / 100 + 1 || delayed_.contains({&from, group}))
-        continue;
+      // A notice for a predecessor has only a peer address, which is the same in all shards.
+      const bool matches =
+          to.client_port == 0 || group->number == (to.client_port - 7000U) / 100 + 1;
+      if (!matches || delayed_.contains({&from, group})) continue;
       group->node.replica().on_shard_message(envelope);
       reached = true;
     }
