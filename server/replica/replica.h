@@ -9,6 +9,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <string_view>
 #include <vector>
@@ -119,6 +120,9 @@ class Replica {
   ClientPause& pause() { return pause_; }
   Monitors& monitors() { return monitors_; }
   TurnWaits& turn_waits() { return turn_waits_; }
+  // The current link of each connection of a sidecar proxy, by proxy key and connection number.
+  using SidecarLinks = std::map<std::pair<uint64_t, uint64_t>, Subscriber*>;
+  SidecarLinks& sidecar_links() { return sidecar_links_; }
   ReplicationWaits& replication_waits() { return replication_waits_; }
 
   // Shortcuts for frequent calls.
@@ -192,6 +196,7 @@ class Replica {
                                 options_.raft.random_seed};
   LoginConfirmation logins_{consensus_, state_, access_, shard_peers_, gates_, read_barrier_};
   TurnWaits turn_waits_;
+  SidecarLinks sidecar_links_;
   ReplicationWaits replication_waits_;
   bool installing_ = false;   // the awaited snapshot is another member's
   uint64_t slot_losses_ = 0;  // ShardState::losses() at the last release_lost_slots()

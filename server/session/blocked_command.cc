@@ -39,12 +39,12 @@ std::vector<DatabaseKey> awaited_keys(const CommandSpec& spec, Args args, uint32
   return keys;
 }
 
-bool found_nothing(Item& item) {
+}  // namespace
+
+bool BlockedCommand::found_nothing(Item& item) {
   const std::string& text = item.reply().text();
   return text == "*-1\r\n" || text == "$-1\r\n" || text == "_\r\n";
 }
-
-}  // namespace
 
 bool BlockedCommand::must_block(const CommandSpec& spec, Args args, Item& item) {
   return (spec.flags & kBlocking) != 0 && found_nothing(item) &&
@@ -84,6 +84,12 @@ BlockedCommand::BlockedCommand(Replica& replica, ReplyQueue& replies, const Item
 
 BlockedCommand::~BlockedCommand() {
   if (waiting()) replica_.observers().key_waits().remove(ticket_);
+}
+
+void BlockedCommand::shorten_timeout(uint64_t ms) {
+  if (ms == 0 || timeout_at_us_ == UINT64_MAX) return;
+  timeout_at_us_ -= std::min(ms, timeout_us(spec_, args_) / 1000) * 1000;
+  replica_.observers().key_waits().set_deadline(ticket_, next_deadline_us());
 }
 
 void BlockedCommand::finish() {

@@ -21,6 +21,7 @@ class BlockedCommand final : private KeyWaiter {
  public:
   // True if `item` has run a blocking command that has found nothing, so the client must block.
   static bool must_block(const CommandSpec& spec, Args args, Item& item);
+  static bool found_nothing(Item& item);
 
   // Blocks the client after must_block(). `tracked`: the client may cache what the command reads.
   // `on_answered` is called when the reply is in `replies`; it must not destroy this object.
@@ -32,6 +33,10 @@ class BlockedCommand final : private KeyWaiter {
 
   bool waiting() const { return ticket_ != 0; }
   size_t memory() const { return bytes_; }
+  // The command as it runs again: with IDs in place of the "$" of XREAD.
+  Args args() const { return args_; }
+  // Accounts for the time for which the command was blocked on an earlier leader.
+  void shorten_timeout(uint64_t ms);
   // CLIENT UNBLOCK: ends the blocked command like a timeout, or with an error.
   void unblock(bool with_error);
 

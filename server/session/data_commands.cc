@@ -6,6 +6,7 @@
 
 #include "server/replica/execute/only_reads.h"
 #include "server/replica/replica.h"
+#include "server/session/sidecar_link.h"
 
 namespace raftkv::server {
 
@@ -86,6 +87,7 @@ void DataCommands::answer(Item& item, const Outcome& outcome, const CommandSpec&
                                            context_.tracked, [this] { on_answered(); });
     });
     if (!fits) return context_.replies.add_error(kClientMemoryError);
+    if (context_.sidecar) context_.sidecar->on_blocked(*blocked_, outcome.gate);
     deferred_ = DeferredState::kRunning;
     return;
   }

@@ -13,6 +13,7 @@
 #include "server/command/pubsub/handlers.h"
 #include "server/replica/execute/only_reads.h"
 #include "server/replica/replica.h"
+#include "server/session/sidecar_link.h"
 
 namespace raftkv::server {
 
@@ -58,6 +59,13 @@ Execution Dispatcher::execute(Args args) {
 inline std::optional<Execution> Dispatcher::intercept(const Verdict& verdict, Args args) {
   Replica& replica = context_.replica;
   const CommandSpec& spec = *verdict.spec;
+
+  // A sidecar proxy must find the leader even during CLIENT PAUSE.
+  if (context_.sidecar) [[unlikely]] {
+    if (const auto handled = context_.sidecar->intercept(verdict, args)) return handled;
+  } else if (spec.concerns_proxies()) [[unlikely]] {
+    return run_proxy_command(context_, transaction_.watches(), spec, args);
+  }
 
   // This node cannot run the command, or not yet.
   if (verdict.awaits_handoff) [[unlikely]]
@@ -282,6 +290,7 @@ void Dispatcher::apply_reset() {
   Replica& replica = context_.replica;
   ClientState& client = context_.client;
   if (!std::exchange(client.reset_requested, false)) return;
+  if (context_.sidecar) context_.sidecar->on_reset();
   transaction_.end();
   replica.pub_sub().subscriptions().remove_all(*client.subscriber);
   stop_tracking(replica.observers().tracking(), client);

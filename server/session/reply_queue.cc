@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "resp/reply_writer.h"
+#include "resp/sidecar_protocol.h"
 #include "server/replica/replica.h"
 
 namespace raftkv::server {
@@ -85,6 +86,8 @@ resp::ReplyBuffer& ReplyQueue::begin_reply(size_t bytes, const Outcome& outcome,
 }
 
 void ReplyQueue::add(resp::ReplyBuffer& reply, const Outcome& outcome, uint16_t slot) {
+  if (framer_ != nullptr) [[unlikely]]
+    return add_framed(reply, outcome);
   if (silent_ || closed()) reply.clear();
   if (closed()) return;
   replica_.memory().count_reply(reply);
@@ -93,8 +96,27 @@ void ReplyQueue::add(resp::ReplyBuffer& reply, const Outcome& outcome, uint16_t 
 
 void ReplyQueue::add_text(std::string_view reply, const Outcome& outcome, uint16_t slot) {
   if (closed()) return;
+  if (framer_ != nullptr) [[unlikely]] {
+    resp::ReplyBuffer buffer;
+    buffer.text() = reply;
+    return add_framed(buffer, outcome);
+  }
   if (silent_) reply = {};
   begin_reply(reply.size(), outcome, slot).text().append(reply);
+}
+
+void ReplyQueue::add_framed(resp::ReplyBuffer& reply, const Outcome& outcome) {
+  const auto head = closed() || cut_off_ ? std::nullopt : framer_->frame_reply(reply, silent_);
+  if (!head || silent_) reply.clear();
+  if (!head) return;
+  replica_.memory().count_reply(reply);
+  resp::ReplyBuffer& out = begin_reply(head->size() + reply.size(), outcome, 0);
+  out.text().append(*head);
+  out.append(reply);
+}
+
+void ReplyQueue::add_frames(std::string_view frames, Gate gate) {
+  if (!closed() && !cut_off_) begin_reply(frames.size(), {gate}, 0).text().append(frames);
 }
 
 void ReplyQueue::add_error(std::string_view error, const Outcome& outcome, uint16_t slot) {
@@ -120,13 +142,17 @@ void ReplyQueue::on_roll_back(std::function<void()> undo) {
 }
 
 bool ReplyQueue::push(PushMessage& message) {
-  const size_t bytes = message.bytes.size();
+  const size_t bytes =
+      message.bytes.size() + (framer_ != nullptr ? resp::sidecar::kHeaderBytes : 0);
   const size_t unread = output_.empty() ? 0 : unread_push_bytes_;
   const uint64_t limit = replica_.options().unread_push_bytes_max;
   if (limit != 0 && unread + held_push_bytes_ + bytes > limit) return false;
   if (message.copy == nullptr && !owner_->reserve(bytes)) return false;
   const Part part{.gate = replica_.gates().push_gate(), .bytes = bytes, .kind = Kind::kPush};
-  replica_.memory().append_message(message, begin(part));
+  resp::ReplyBuffer& out = begin(part);
+  if (framer_ != nullptr) [[unlikely]]
+    out.text() += frame_header(resp::sidecar::FrameKind::kPush, message.bytes.size());
+  replica_.memory().append_message(message, out);
   return true;
 }
 
@@ -190,10 +216,19 @@ std::string ReplyQueue::replacement_error_for(const Part& part) {
   return replica_.leadership().redirect(part.slot);
 }
 
+// A sidecar proxy learns the outcome from the receipts, on its next link.
+void ReplyQueue::cut_off() {
+  requester_.client.outstanding = 0;
+  requester_.client.close_after_reply = cut_off_ = true;
+  reset();
+  owner_->output_ready();
+}
+
 // A client of the standalone port is disconnected instead of redirected, and sends its commands
 // again by itself. It gets errors for them only if a later command has an outcome to report,
 // because clients match replies to commands by their order.
 void ReplyQueue::roll_back() {
+  if (framer_ != nullptr) return cut_off();
   resp::ReplyBuffer unanswered;
   for (const Part& part : std::span(parts_).subspan(first_part_)) {
     const bool open = replica_.gates().is_open(part.gate);

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -22,6 +23,15 @@ class Replica;
 
 // True if the error is a redirect, which helps only clients that know several nodes.
 bool is_redirect(std::string_view error);
+
+class ReplyFramer {
+ public:
+  // Returns the bytes that precede the reply, or nothing to drop it. A `silent` reply is not sent.
+  virtual std::optional<std::string> frame_reply(const resp::ReplyBuffer& reply, bool silent) = 0;
+
+ protected:
+  ~ReplyFramer() = default;
+};
 
 class ReplyQueue final : private GatedOutput {
  public:
@@ -39,6 +49,12 @@ class ReplyQueue final : private GatedOutput {
 
   // CLIENT REPLY: while this is set, replies are dropped.
   void set_silent(bool silent) { silent_ = silent; }
+  bool silent() const { return silent_; }
+
+  // For a sidecar proxy: all further output is framed (resp/sidecar_protocol.h). A rollback then
+  // ends the output instead of replacing replies.
+  void set_framer(ReplyFramer& framer) { framer_ = &framer; }
+  void add_frames(std::string_view frames, Gate gate = {});
 
   // Each add function answers one command. `slot` is for the MOVED that replaces the reply if the
   // leader rolls back the writes that it depends on.
@@ -63,6 +79,7 @@ class ReplyQueue final : private GatedOutput {
   size_t buffer_bytes() const { return held_replies_.memory() + output_.memory(); }
   // A log index at which the last answered write of this connection is committed.
   raft::Index last_write_index() const { return last_write_index_; }
+  void set_last_write_index(raft::Index index) { last_write_index_ = index; }
   // Frees memory that was kept for the next replies.
   void release_idle_buffers();
 
@@ -82,6 +99,8 @@ class ReplyQueue final : private GatedOutput {
   // The buffer to which the caller must append the part's bytes.
   resp::ReplyBuffer& begin(const Part& part);
   resp::ReplyBuffer& begin_reply(size_t bytes, const Outcome& outcome, uint16_t slot);
+  void add_framed(resp::ReplyBuffer& reply, const Outcome& outcome);
+  void cut_off();
   void end(const Part& part);
   bool may_still_commit(const Part& part) const;
   std::string replacement_error_for(const Part& part);
@@ -92,6 +111,8 @@ class ReplyQueue final : private GatedOutput {
   resp::ReplyBuffer& output_;
   SessionOwner* owner_;  // null once closed
   bool silent_ = false;
+  bool cut_off_ = false;  // frames were dropped, so no later one may be sent
+  ReplyFramer* framer_ = nullptr;
 
   resp::ReplyBuffer held_replies_;
   std::vector<Part> parts_;

@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "server/replica/replica.h"
+#include "server/session/sidecar_link.h"
 
 namespace raftkv::server {
 
@@ -27,6 +28,15 @@ Session* Session::open(Replica& replica, Host& host, SessionOwner& owner, Client
   return session;
 }
 
+Execution Session::execute(Args args) {
+  SidecarLink* const link = context_.sidecar.get();
+  if (link == nullptr) [[likely]]
+    return dispatcher_.execute(args);
+  context_.replica.consensus().begin_turn();
+  return link->begin_request(args) ? link->end_request(dispatcher_.execute(args))
+                                   : Execution::kDone;
+}
+
 void Session::close() {
   RAFTKV_CHECK(!context_.replies.closed(), "a session was closed twice");
   // The delay has told the client that its password is wrong. To hang up must not hide that guess.
@@ -34,6 +44,7 @@ void Session::close() {
     context_.replica.access().audit().login_failed(state_.address, nullptr,
                                                    context_.replica.monotonic_us());
   }
+  if (context_.sidecar) context_.sidecar->close();
   context_.replies.close();
   transaction_.clear_watches();
   handlers_.close();
@@ -50,6 +61,7 @@ void Session::stop_listening() {
 void Session::protocol_error(std::string_view error) {
   context_.replica.consensus().begin_turn();
   context_.replies.set_silent(false);
+  if (context_.sidecar) return context_.sidecar->on_protocol_error(error);
   context_.replies.add_error(error);
   state_.close_after_reply = true;
 }
@@ -72,6 +84,7 @@ size_t Session::buffer_bytes() const {
   return context_.replies.buffer_bytes() + context_.multi.memory() +
          transaction_.watches().memory() + subscription_bytes() + data_commands_.memory() +
          (migration != nullptr ? migration->memory() : 0) +
+         (context_.sidecar ? context_.sidecar->memory() : 0) +
          (state_.tracker != nullptr ? state_.tracker->prefix_bytes : 0) + state_.name.capacity() +
          state_.library_name.capacity() + state_.library_version.capacity();
 }

@@ -5,6 +5,7 @@
 // and to the senders of messages. Each part uses only those above it:
 //
 //   SessionContext   the client's replies, the reason why its command waits, its ReadIndex round
+//   SidecarLink      numbers and receipts, if the client uses a sidecar proxy
 //   DataCommands     commands that need data, scripts, and blocked commands
 //   Transaction      MULTI, EXEC and WATCH
 //   SessionHandlers  WAIT, SAVE, SYNC, MIGRATE and other commands that need the session
@@ -37,7 +38,7 @@ class Session final : public RequestSink, public Subscriber {
 
   // RequestSink
   void close() override;
-  Execution execute(Args args) override { return dispatcher_.execute(args); }
+  Execution execute(Args args) override;
   void protocol_error(std::string_view error) override;
   void force_reconnect() override;
   void stop_listening() override;

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <string_view>
 
 #include "base/memory_ceiling.h"
@@ -20,6 +21,7 @@
 namespace raftkv::server {
 
 class Replica;
+class SidecarLink;
 
 inline constexpr std::string_view kClientMemoryError =
     "OOM the command needs more memory than 'maxmemory-clients' allows; send fewer arguments, or "
@@ -79,6 +81,8 @@ struct SessionContext {
   ReadIndexRequest read_index;
   CommandWait wait;
   MultiState multi;
+  // Set by RAFT.PROXY ATTACH. Never shared, but a unique_ptr would need the complete type.
+  std::shared_ptr<SidecarLink> sidecar;
 
   // Flags of the current command.
   bool tracked = false;            // the client may cache what it reads

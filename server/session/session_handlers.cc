@@ -120,6 +120,9 @@ Execution SessionHandlers::dispatch(const CommandSpec& spec, Args args) {
       return run_admin_command(spec, args, begin_offer);
     case kVerifyGrants:
       return run_admin_command(spec, args, verify_grants);
+    case kLocateLeader:  // the dispatcher runs these three
+    case kRenewProxy:
+    case kAttachProxy:
     case kNone:
       break;
   }

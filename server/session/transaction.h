@@ -31,6 +31,7 @@ class Transaction {
   // Call this before the object is destroyed.
   void clear_watches();
 
+  Watches& watches() { return watches_; }
   const Watches& watches() const { return watches_; }
   // The protocol that the client expects now. It learns of a HELLO in a transaction only by the
   // reply to EXEC.

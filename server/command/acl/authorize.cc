@@ -75,8 +75,10 @@ IndexedDenial check_selector(const Selector& selector, const CommandSpec& spec, 
 }
 
 // Returns the command whose permission `spec` needs: CONFIG SET for RAFT.SETTING, which is CONFIG
-// SET's form in the log; else `spec` itself.
+// SET's form in the log; RAFT.SESSION OPEN for RAFT.PROXY; else `spec` itself.
 const CommandSpec& authorized_as(const CommandSpec& spec) {
+  if (spec.concerns_proxies()) [[unlikely]]
+    return *find_by_full_name(CommandTable::instance(), "raft.session|open").spec;
   // NOLINTNEXTLINE(bugprone-return-const-ref-from-parameter): the command table owns all specs
   if (spec.operation != StateOperation::kChangeSettings) return spec;
   return *find_by_full_name(CommandTable::instance(), "config|set").spec;

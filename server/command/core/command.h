@@ -106,6 +106,7 @@ enum class SessionOperation : uint8_t {
   kMigrate,
   kPublish,
   kDebug,
+  // The sidecar proxy's clients may use none from here on.
   kAddMember,
   kRemoveMember,
   kPromoteMember,
@@ -116,6 +117,10 @@ enum class SessionOperation : uint8_t {
   kPauseForHandoff,
   kOfferShard,
   kVerifyGrants,
+  // All from here on are subcommands of RAFT.PROXY.
+  kLocateLeader,
+  kRenewProxy,
+  kAttachProxy,
 };
 
 // True if the session can also run it inside of a transaction or a script.
@@ -259,6 +264,7 @@ enum class StateOperation : uint8_t {
   kOpenSession,
   kCloseSession,
   kListSessions,
+  kApplyProxyRecord,
   kBeginImport,
   kApplyImport,
   kEndImport,
@@ -370,6 +376,7 @@ struct CommandSpec {
   bool runs_script() const { return flags & kRunsScript; }
   bool concerns_libraries() const { return scripting >= Scripting::kLoadLibrary; }
   bool concerns_shards() const { return operation >= StateOperation::kShowShard; }
+  bool concerns_proxies() const { return session >= SessionOperation::kLocateLeader; }
   bool is_data() const { return data != nullptr || (flags & kStateMachine); }
 };
 

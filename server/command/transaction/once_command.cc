@@ -5,6 +5,7 @@
 #include <charconv>
 
 #include "base/parse_number.h"
+#include "resp/sidecar_protocol.h"
 #include "server/command/core/doc_args.h"
 #include "server/command/core/host.h"
 #include "server/command/core/local_text.h"
@@ -155,6 +156,60 @@ constexpr CommandSpec kSessionSubcommands[] = {
     help_subcommand("raft", kOnceSinceVersion),
 };
 
+constexpr ArgDoc kProxyRenewArguments[] = {arg::string("secret"), arg::integer("session"),
+                                           arg::integer("number").optional().multiple()};
+constexpr ArgDoc kProxyAttachArguments[] = {arg::string("secret"), arg::integer("session"),
+                                            arg::integer("term"), arg::integer("connection"),
+                                            arg::integer("request")};
+constexpr ArgDoc kProxyRecordArguments[] = {arg::string("record")};
+constexpr CommandFlags kProxyFlags = kAdmin | kNoScript | kNoMulti | kLoading | kStale | kAllowBusy;
+
+constexpr CommandSpec kProxySubcommands[] = {
+    {.name = "leader",
+     .arity = 2,
+     .flags = kProxyFlags,
+     .keys = {},
+     .session = SessionOperation::kLocateLeader,
+     .group = "raft",
+     .summary = "Returns the term in which this node leads, and the addresses of all members.",
+     .since = kOnceSinceVersion,
+     .complexity = "O(N), where N is the number of members"},
+    {.name = "renew",
+     .arity = -4,
+     .flags = kProxyFlags,
+     .keys = {},
+     .session = SessionOperation::kRenewProxy,
+     .group = "raft",
+     .summary = "Extends the session of a sidecar proxy, and discards acknowledged replies.",
+     .since = kOnceSinceVersion,
+     .complexity = "O(N), where N is the number of discarded replies",
+     .arguments = kProxyRenewArguments},
+    {.name = "attach",
+     .arity = 7,
+     .flags = kProxyFlags,
+     .keys = {},
+     .session = SessionOperation::kAttachProxy,
+     .group = "raft",
+     .summary = "Starts or resumes a client connection of a sidecar proxy.",
+     .since = kOnceSinceVersion,
+     .complexity = "O(N), where N is the size of the connection's stored replies",
+     .arguments = kProxyAttachArguments},
+    {.name = "record",
+     .arity = 3,
+     .flags = kAdmin | kNoScript | kHiddenWrite | kSkipSlowlog | kStateMachine,
+     .keys = {},
+     .operation = StateOperation::kApplyProxyRecord,
+     .group = "raft",
+     .summary = "Used internally to store and discard the replies for a sidecar proxy.",
+     .since = kOnceSinceVersion,
+     .cluster_version = resp::sidecar::kClusterVersion,
+     .complexity = "O(log N), where N is the number of stored replies",
+     .arguments = kProxyRecordArguments,
+     .remark = "Written to the log by the leader. Clients cannot send this command.",
+     .validate = refuse_leader_record},
+    help_subcommand("raft", kOnceSinceVersion),
+};
+
 }  // namespace
 
 std::span<const CommandSpec> once_commands() {
@@ -168,6 +223,16 @@ std::span<const CommandSpec> once_commands() {
        .since = kOnceSinceVersion,
        .complexity = "Depends on the subcommand.",
        .subcommands = kSessionSubcommands},
+      {.name = "raft.proxy",
+       .arity = -2,
+       .flags = 0,
+       .keys = {},
+       .group = "raft",
+       .summary = "Serves the sidecar proxy.",
+       .since = kOnceSinceVersion,
+       .complexity = "Depends on the subcommand.",
+       .subcommands = kProxySubcommands,
+       .internal = true},
       {.name = "raft.once",
        .arity = -4,
        .flags = kWrite | kDenyOom | kNoScript | kMovableKeys | kSkipSlowlog | kStateMachine,

@@ -113,6 +113,9 @@ Outcome Executor::end() {
     evictions_.limit_import(item_, memory_used_before_);
   if (limited && item_.wrote() && !item_.stopped())
     evictions_.make_room(item_, memory_used_before_);
+  if (requester_ != nullptr && requester_->receipts != nullptr) [[unlikely]] {
+    if (item_.wrote() && !item_.stopped()) requester_->receipts->write_receipt(item_);
+  }
   item_.end();
   Outcome outcome{.gate = requester_ != nullptr ? requester_->last_gate : Gate{},
                   .logged = item_.wrote()};

@@ -153,6 +153,16 @@ void Item::run_as_logged(Args args, uint32_t database) {
             {.listener = observers_.listener(), .recorder = recorder_.this_if_recording()});
 }
 
+bool Item::log_proxy_record(const ProxyRecord& record) {
+  const std::string bytes = record.encode();
+  const std::string_view args[] = {"RAFT.PROXY", "RECORD", bytes};
+  static const CommandSpec& spec = *CommandTable::instance().resolve(args);
+  resp::ReplyBuffer result;
+  resp::ReplyWriter reply(result);
+  run_write(spec, args, 0, reply, {});
+  return result.text() == ":1\r\n";
+}
+
 // Runs a write to state other than keys: users, import mode, settings, scripts or RAFT.ONCE
 // sessions. Some of these are rewritten before they are logged.
 void Item::run_own_write(const CommandSpec& spec, Args args, uint32_t database,

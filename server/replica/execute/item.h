@@ -35,6 +35,17 @@ namespace raftkv::server {
 // client could write still fits, together with the rest of its batch.
 inline constexpr size_t kImportSlackBytes = size_t{1} << 20;
 
+class Item;
+
+class ReceiptWriter {
+ public:
+  // Called last in each item that has written. May log a record, or stop the item.
+  virtual void write_receipt(Item& item) = 0;
+
+ protected:
+  ~ReceiptWriter() = default;
+};
+
 // The client on whose behalf commands, transactions and scripts run.
 struct Requester {
   ClientState& client;
@@ -46,6 +57,7 @@ struct Requester {
   // A script of this client has called PUBLISH. So its later scripts wait, as PUBLISH does, while
   // too many messages are queued for other nodes.
   bool scripts_publish = false;
+  ReceiptWriter* receipts = nullptr;  // set for a client of a sidecar proxy
 };
 
 // Which data a command, transaction or script sees.
@@ -82,6 +94,8 @@ class Item {
            const ClientState* client);
   // For an item of the node itself: runs a write in the form that the log has, without checks.
   void run_as_logged(Args args, uint32_t database);
+  // Applies and logs the record, and returns the result of OnceTable::apply().
+  bool log_proxy_record(const ProxyRecord& record);
   // True if the rules about slots apply to this item.
   bool checks_slots() const { return checks_slots_; }
   // True if the call may run by these rules; run() checks that, too. Else it has replied with an

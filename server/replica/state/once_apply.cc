@@ -139,6 +139,9 @@ void StateMachine::run_operation(const CommandSpec& spec, DataContext& context) 
     case StateOperation::kCloseSession:
       return context.reply.integer(once_.close(read_session_id(args), replay_inputs_.time_us) ? 1
                                                                                               : 0);
+    case StateOperation::kApplyProxyRecord:
+      return context.reply.integer(
+          once_.apply(ProxyRecord::decode(args[2]), replay_inputs_.time_us) ? 1 : 0);
     case StateOperation::kListSessions:
       return list_sessions(once_, read_session_id(args),
                            std::max(replay_inputs_.time_us, log_time_us_), context.reply);

@@ -6,6 +6,8 @@
 //              number of gaps, (first, last)*                  in order
 //              number of refused ranges, (first, last)*        in order
 //              number of replies, (sequence, length, bytes)*   in the order of execution
+//              if `protocol` includes kProxySessionFlag (cluster version 3): proxy key,
+//              number of receipts, (connection, end, first, length, bytes)*
 //
 // All numbers are varints. Snapshots have a checksum, so decode() does not look for damage. It
 // checks that the code could have made such a table, because the code relies on that.
@@ -22,6 +24,7 @@ namespace raftkv::server {
 namespace {
 
 constexpr char kVersion = 1;
+constexpr uint64_t kProxySessionFlag = 16;
 constexpr uint64_t kSequenceMax = INT64_MAX;  // the largest that admission accepts
 
 std::unexpected<Error> damaged_sessions_error(std::string_view what) {
@@ -39,8 +42,9 @@ std::string OnceTable::encode_head() const {
 }
 
 void OnceTable::OnceSession::encode(uint64_t id, std::string& out) const {
-  for (const uint64_t number : {id, ttl_us, used_us, static_cast<uint64_t>(protocol), replies_max,
-                                reply_bytes_max, executed, acked, next, owner}) {
+  const uint64_t kind = static_cast<uint64_t>(protocol) | (proxy_key != 0 ? kProxySessionFlag : 0);
+  for (const uint64_t number :
+       {id, ttl_us, used_us, kind, replies_max, reply_bytes_max, executed, acked, next, owner}) {
     put_varint(out, number);
   }
   for (const Ranges* ranges : {&gaps, &refused}) {
@@ -55,6 +59,13 @@ void OnceTable::OnceSession::encode(uint64_t id, std::string& out) const {
     put_varint(out, kept.sequence);
     put_varint(out, kept.reply.size());
     out.append(kept.reply);
+  }
+  if (proxy_key == 0) return;
+  put_varint(out, proxy_key);
+  put_varint(out, receipts.size());
+  for (const auto& [key, receipt] : receipts) {
+    for (const uint64_t number : {key.first, key.second, receipt.first}) put_varint(out, number);
+    put_text(out, receipt.frames);
   }
 }
 
@@ -106,7 +117,8 @@ Result<OnceTable::OnceSession> OnceTable::OnceSession::decode(WireReader& reader
   OnceSession session;
   session.ttl_us = reader.varint("ttl_us");
   session.used_us = reader.varint("used_us");
-  session.protocol = static_cast<resp::Protocol>(reader.varint("protocol"));
+  const uint64_t kind = reader.varint("protocol");
+  session.protocol = static_cast<resp::Protocol>(kind & ~kProxySessionFlag);
   session.replies_max = reader.varint("replies_max");
   session.reply_bytes_max = reader.varint("reply_bytes_max");
   session.executed = reader.varint("executed");
@@ -147,7 +159,21 @@ Result<OnceTable::OnceSession> OnceTable::OnceSession::decode(WireReader& reader
       session.reply_bytes > session.reply_bytes_max) {
     return damaged_sessions_error("a session exceeds its limits");
   }
+  if ((kind & kProxySessionFlag) != 0) RAFTKV_TRY(session.decode_receipts(reader));
   return session;
+}
+
+Result<> OnceTable::OnceSession::decode_receipts(WireReader& reader) {
+  proxy_key = reader.varint("proxy_key");
+  if (proxy_key == 0) return damaged_sessions_error("invalid proxy key");
+  for (uint64_t count = reader.varint("receipts"); count > 0 && !reader.failed(); --count) {
+    const ReceiptKey key{reader.varint("connection"), reader.varint("end")};
+    Receipt receipt{reader.varint("first"), std::string(reader.text("frames"))};
+    receipt_bytes += receipt.memory();
+    if (receipt.first >= key.second || !receipts.emplace(key, std::move(receipt)).second)
+      return damaged_sessions_error("invalid receipt");
+  }
+  return {};
 }
 
 Result<OnceTable> OnceTable::decode(std::string_view bytes) {
@@ -173,6 +199,7 @@ Result<OnceTable> OnceTable::decode(std::string_view bytes) {
     table.by_expiry_.insert(expiry_key_of(*at));
     if (!at->second.replies.empty()) table.sessions_with_replies_.insert(expiry_key_of(*at));
     table.bytes_ += at->second.memory();
+    table.receipt_bytes_ += at->second.receipt_bytes;
     table.range_count_ += at->second.range_count();
     ++table.counts_by_owner_[at->second.owner];
   }

@@ -121,6 +121,7 @@ void OnceTable::link(Sessions::node_type node) {
   by_expiry_.insert(expiry_key_of(session));
   if (!session.second.replies.empty()) sessions_with_replies_.insert(expiry_key_of(session));
   bytes_ += session.second.memory();
+  receipt_bytes_ += session.second.receipt_bytes;
   range_count_ += session.second.range_count();
   ++counts_by_owner_[session.second.owner];
 }
@@ -129,6 +130,7 @@ OnceTable::Sessions::node_type OnceTable::unlink(Sessions::iterator at) {
   by_expiry_.erase(expiry_key_of(*at));
   sessions_with_replies_.erase(expiry_key_of(*at));
   bytes_ -= at->second.memory();
+  receipt_bytes_ -= at->second.receipt_bytes;
   range_count_ -= at->second.range_count();
   if (--counts_by_owner_[at->second.owner] == 0) counts_by_owner_.erase(at->second.owner);
   return sessions_.extract(at);
@@ -165,7 +167,8 @@ void OnceTable::touch_session(SessionEntry& session, uint64_t now_us) {
 }
 
 size_t OnceTable::OnceSession::memory() const {
-  return kSessionBytes + range_count() * kGapBytes + replies.size() * kReplyBytes + reply_bytes;
+  return kSessionBytes + range_count() * kGapBytes + replies.size() * kReplyBytes + reply_bytes +
+         receipt_bytes;
 }
 
 // True if the table may grow by `more` bytes. To make room, this drops replies: first those of the

@@ -40,6 +40,22 @@ namespace raftkv::server {
 // a deleted one with the same name. The user `default` is 0.
 uint64_t session_owner_for(std::string_view user, uint64_t user_id);
 
+// A change to the session of a sidecar proxy, as RAFT.PROXY RECORD carries it in the log. A receipt
+// holds the replies to consecutive requests of one client connection.
+struct ProxyRecord {
+  uint64_t session = 0;
+  uint64_t key = 0;  // unless 0: renews the session, and binds it to the proxy with this key
+  uint64_t connection = 0;
+  uint64_t acknowledged = 0;  // drops the connection's receipts that end at or before this request
+  uint64_t first = 0;         // unless equal to `end`: adds a receipt for the requests [first, end)
+  uint64_t end = 0;
+  std::string_view frames{};  // see resp/sidecar_protocol.h
+
+  std::string encode() const;
+  // Aborts the process if the bytes are malformed.
+  static ProxyRecord decode(std::string_view bytes);
+};
+
 class OnceTable final : public storage::SnapshotPart {
  public:
   OnceTable() = default;
@@ -105,6 +121,25 @@ class OnceTable final : public storage::SnapshotPart {
   // or kTooManyGaps if there is no room to record that, and then the number stays unused.
   Verdict refuse(uint64_t id, uint64_t sequence);
 
+  // --- sidecar proxies (once_receipts.cc) -------------------------------------------------------
+
+  // The overhead of a receipt. It decides whether one fits, so it must not change.
+  static constexpr size_t kReceiptBytes = 96;
+  struct ProxySession {
+    uint64_t key = 0;  // 0: no proxy has bound the session
+    uint64_t renewal_due_us = 0;
+  };
+  // Also finds a session that has expired, because its receipts are complete until it is removed.
+  std::optional<ProxySession> proxy_session(uint64_t id) const;
+  // False if the receipt could not be added. Receipts are never evicted: the absence of one proves
+  // that a request has not taken effect.
+  bool apply(const ProxyRecord& record, uint64_t now_us);
+  // The frames of all stored replies from request `first` on; nothing if some are missing. The
+  // session must exist.
+  std::optional<std::string> stored_replies(uint64_t id, uint64_t connection, uint64_t first) const;
+  // The part of bytes() that receipts take.
+  size_t receipt_bytes() const { return receipt_bytes_; }
+
   // --- statistics ------------------------------------------------------------------------------
 
   struct SessionInfo {
@@ -150,6 +185,15 @@ class OnceTable final : public storage::SnapshotPart {
     std::string reply;
   };
 
+  struct Receipt {
+    uint64_t first = 0;
+    std::string frames;
+
+    size_t memory() const { return kReceiptBytes + frames.size(); }
+  };
+  using ReceiptKey = std::pair<uint64_t, uint64_t>;  // ProxyRecord::connection and end
+  using Receipts = std::map<ReceiptKey, Receipt>;
+
   using Ranges = std::map<uint64_t, uint64_t>;  // first -> last, both included
 
   struct OnceSession {
@@ -167,6 +211,9 @@ class OnceTable final : public storage::SnapshotPart {
     std::list<CachedReply> replies;  // in the order of execution
     std::map<uint64_t, std::list<CachedReply>::iterator> by_sequence;
     size_t reply_bytes = 0;
+    uint64_t proxy_key = 0;
+    Receipts receipts;
+    size_t receipt_bytes = 0;
     uint64_t last_scan = 0;  // the last scan that has written it
 
     uint64_t expiry_us() const { return used_us + ttl_us; }
@@ -178,6 +225,7 @@ class OnceTable final : public storage::SnapshotPart {
     // once_encoding.cc. decode() reads what follows the id.
     void encode(uint64_t id, std::string& out) const;
     static Result<OnceSession> decode(WireReader& reader);
+    Result<> decode_receipts(WireReader& reader);
   };
   using Sessions = std::map<uint64_t, OnceSession>;
   using SessionEntry = Sessions::value_type;        // a session with its number
@@ -207,6 +255,8 @@ class OnceTable final : public storage::SnapshotPart {
   void insert_reply(SessionEntry& session, std::list<CachedReply>::iterator before,
                     CachedReply reply);
   CachedReply take_reply(SessionEntry& session, std::list<CachedReply>::iterator reply);
+  void insert_receipt(OnceSession& session, ReceiptKey key, Receipt receipt);
+  Receipts::node_type take_receipt(OnceSession& session, Receipts::iterator receipt);
 
   // once_encoding.cc
   void before_change(SessionEntry& session);
@@ -219,6 +269,7 @@ class OnceTable final : public storage::SnapshotPart {
   uint64_t last_id_ = 0;
   size_t bytes_ = 0;
   size_t bytes_max_ = 0;
+  size_t receipt_bytes_ = 0;
   size_t range_count_ = 0;  // of all sessions
   data::UndoLog* undo_ = nullptr;
 
