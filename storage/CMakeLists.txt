@@ -6,7 +6,7 @@ set_source_files_properties(data/json/parser.cc PROPERTIES SKIP_UNITY_BUILD_INCL
 raftkv_module(disk DIRS disk LINK fmt::fmt Threads::Threads)
 raftkv_module(archive DIRS archive LINK raftkv_snapshot)
 raftkv_module(log DIRS log
-  LINK raftkv_disk raftkv_raft PkgConfig::rocksdb PkgConfig::isal PkgConfig::xxhash fmt::fmt Threads::Threads UNIT 20)
+  LINK raftkv_disk raftkv_raft PkgConfig::rocksdb PkgConfig::isal PkgConfig::xxhash fmt::fmt Threads::Threads)
 target_link_libraries(raftkv_log PRIVATE glog::glog)
 raftkv_module(snapshot DIRS snapshot
-  LINK raftkv_data raftkv_disk raftkv_raft PkgConfig::isal PkgConfig::lzf fmt::fmt Threads::Threads UNIT 20)
+  LINK raftkv_data raftkv_disk raftkv_raft PkgConfig::isal PkgConfig::lzf fmt::fmt Threads::Threads)

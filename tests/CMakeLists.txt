@@ -22,7 +22,7 @@ raftkv_unite(raftkv_memory_stores 2)
 # The checker of histories: a library for the simulator, and a program for chaos runs.
 raftkv_module(linearizability DIRS linearizability
   EXCLUDE "/linearizability/test/[^/]*$" "/linearizability/main\\.cc$"
-  LINK absl::flat_hash_map fmt::fmt nlohmann_json::nlohmann_json PROFILE json UNIT 20)
+  LINK absl::flat_hash_map fmt::fmt nlohmann_json::nlohmann_json PROFILE json)
 add_executable(raftkv-check linearizability/main.cc)
 target_link_libraries(raftkv-check PRIVATE raftkv_linearizability raftkv_cli)
 raftkv_use_profile(raftkv-check json)

@@ -45,15 +45,24 @@ function(raftkv_use_profile name profile)
   target_precompile_headers(${name} REUSE_FROM raftkv_${profile}_headers)
 endfunction()
 
+# To shorten the first build, modules that are not on the path of requests are compiled with -Og. The presets of
+# published binaries turn this off. Of the copies of a template instance, the linker keeps the first, so a program
+# must list its optimized libraries before its cold ones.
+option(RAFTKV_COLD_MODULES "In a Release build, compile the modules marked COLD with minimal optimization" ON)
+
 # A module is a static library. raftkv_module(raft DIRS a b) makes raftkv_raft from the *.cc files of the folders a
 # and b and of their subfolders.
 #   LINK      libraries, which the users of the module get, too
 #   EXCLUDE   regular expressions for paths to leave out
 #   PROFILE   one of the profiles at the end of this file; `plain` by default
-#   UNIT      how many files are compiled as one unit; 10 by default
+#   UNIT      how many files are compiled as one unit; 20 by default
+#   COLD      the module's speed hardly matters; see RAFTKV_COLD_MODULES
 # A new top folder also needs entries in SOURCE_FOLDERS and MAY_INCLUDE of tests/structure/check_tree.py.
 function(raftkv_module name)
-  cmake_parse_arguments(MODULE "" "PROFILE;UNIT" "DIRS;LINK;EXCLUDE" PROFILE plain UNIT 10 ${ARGN})
+  cmake_parse_arguments(MODULE "COLD" "PROFILE;UNIT" "DIRS;LINK;EXCLUDE" PROFILE plain UNIT 20 ${ARGN})
+  if(MODULE_COLD AND RAFTKV_COLD_MODULES AND CMAKE_BUILD_TYPE STREQUAL "Release")
+    set(MODULE_PROFILE cold)
+  endif()
   list(TRANSFORM MODULE_DIRS REPLACE ".+" "${CMAKE_CURRENT_SOURCE_DIR}/\\0/*.cc")
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${MODULE_DIRS})
   foreach(pattern IN LISTS MODULE_EXCLUDE)
@@ -244,6 +253,9 @@ raftkv_add_profile(plain LINK raftkv_pgo HEADERS <filesystem> <mutex> <thread>)
 # For the modules in which speed matters most.
 raftkv_add_profile(hot LINK raftkv_pgo OPTIONS $<$<CONFIG:Release>:-O3>)
 raftkv_add_profile(json LINK nlohmann_json::nlohmann_json HEADERS <random> <thread> <nlohmann/json.hpp>)
+# xxHash forces inlining that GCC can't do at -Og.
+raftkv_add_profile(cold OPTIONS -Og -DXXH_NO_INLINE_HINTS=1 LINK nlohmann_json::nlohmann_json
+  HEADERS <condition_variable> <fstream> <mutex> <random> <thread> <nlohmann/json.hpp>)
 # The tested code is in libraries, which are still optimized. To optimize the tests' own code would take longer than
 # it saves. Without the assertions, a test that reads past the end of a vector fails only in some runs.
 raftkv_add_profile(test OPTIONS -O0 -D_GLIBCXX_ASSERTIONS $<$<CXX_COMPILER_ID:GNU>:-ffold-simple-inlines>
