@@ -66,19 +66,14 @@ Result<> check_supports_rules(const ShardReport& shard) {
 }
 
 Result<RuleMap> read_rule_map(ClusterAdmin& cluster) {
+  RAFTKV_TRY(cluster.check_coverage());
   RuleMap map;
-  SlotSet owned;
-  size_t claims = 0;
   for (const auto& [number, listed] : cluster.shards()) {
     const ShardAdmin* const shard = RAFTKV_TRY(cluster.serving(number));
     RAFTKV_TRY(check_supports_rules(shard->report()));
-    const SlotSet slots = map.shards.emplace_back(shard->report()).record.owned();
-    owned = owned | slots;
-    claims += slots.size();
+    map.shards.push_back(shard->report());
     std::ranges::copy(shard->report().change_rules, std::back_inserter(map.rules));
   }
-  if (owned != SlotSet::all() || claims != kSlotCount)
-    return std::unexpected("slots are being handed off between shards; run the command again");
   sort_by_first_slot(map.rules);
   return map;
 }

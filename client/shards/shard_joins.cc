@@ -311,7 +311,9 @@ void assign_missing_slots(const RaftGroups& groups, SlotMap& slots) {
 Result<Predecessors> plan_predecessors(const ShardAdmin& source, const JoinOptions& options) {
   if (source.report().cluster_version < kShardRecoveryVersion) {
     if (!options.supersede && options.predecessors.empty()) return Predecessors();
-    return source.error("cannot record a predecessor until you run 'raftkv-cli upgrade finish'");
+    return source.error(
+        "cannot record a predecessor at its cluster version. Run 'raftkv-cli upgrade finish "
+        "--nodes ADDRESS' for each of these shards first");
   }
   const Topology& own = source.record().topology;
   Predecessors all{.generation = own.predecessors.generation};
