@@ -44,13 +44,19 @@ TEST_F(Collector, SparesTheChunkNameOfLoad) {
 }
 
 TEST_F(Collector, SparesALongStringThatIsCreatedAgainBeforeItIsSwept) {
-  EXPECT_EQ(run("local prefix, kept = ('x'):rep(40), {} "
-                "for i = 1, 100000 do "
-                "  local slot = i % 50 + 1 "
-                "  assert(i <= 50 or kept[slot][1] == prefix .. (i - 50) % 101) "
-                "  kept[slot] = {prefix .. i % 101} "
-                "end return 'intact'"),
-            "intact");
+  const std::string text(100, 'x');
+  lua_gc(lua, LUA_GCSETSTEPMUL, 1);
+  bool cycle_ended = false;
+  for (int steps = 0; !cycle_ended; ++steps) {
+    lua_pushstring(lua, text.c_str());
+    lua_gc(lua, LUA_GCCOLLECT, 0);
+    lua_settop(lua, 0);
+    for (int i = 0; i < steps && !cycle_ended; ++i) cycle_ended = lua_gc(lua, LUA_GCSTEP, 0) != 0;
+    lua_pushstring(lua, text.c_str());
+    const std::string_view interned = string_at(lua, -1);
+    lua_gc(lua, LUA_GCCOLLECT, 0);
+    ASSERT_EQ(interned, text) << "after " << steps << " steps";
+  }
 }
 
 }  // namespace
