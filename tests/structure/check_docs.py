@@ -1,5 +1,6 @@
-"""Checks the documents: links lead somewhere, pages are short, and the index has them all."""
+"""Checks the documents: links lead somewhere, pages are short, diagrams are current, and the index has all pages."""
 
+import hashlib
 import os
 import re
 from pathlib import Path
@@ -70,8 +71,16 @@ def check_pages(root):
             yield f"{name}: {lines} lines; above {limit}, shorten or divide a page"
 
 
+def check_diagrams(root):
+    for source in sorted([*root.glob("docs/**/*.dot"), *root.glob("docs/**/*.msc")]):
+        picture = source.with_suffix(".svg")
+        if not picture.exists() or hashlib.sha256(source.read_bytes()).hexdigest() not in picture.read_text(encoding="utf-8"):
+            yield f"{picture.relative_to(root)} is out of date: run scripts/dev/diagrams.sh"
+
+
 def problems(root):
     root = Path(root).resolve()
     yield from check_links(root)
     yield from check_named_pages(root)
     yield from check_pages(root)
+    yield from check_diagrams(root)
