@@ -73,6 +73,8 @@ jobs:
             run: scripts/dev/chaos.sh --tsan --nodes 3 --minutes 10
           - name: hostile
             run: scripts/dev/hostile.sh --minutes 30
+          - name: soak
+            run: scripts/dev/soak.sh --minutes 120
           - name: upgrade
             run: scripts/dev/upgrade.sh --minutes 10 --shards --secure --backup
           - name: fuzz
