@@ -461,12 +461,13 @@ constexpr SettingSpec kSettingSpecs[] = {
      .max = 100'000,
      .field = FIELD(replica.commit_delay_us_max),
      .meaning = "How long a write may wait for other clients' writes so that they share one fsync "
-                "(group commit). A write is delayed only if more writes are expected soon: either "
-                "the load is steady, or clients that usually write again immediately have just "
-                "received a reply. There is no delay if only one client is writing. With dozens of "
-                "such clients, the delay can be up to three times this value. Timer resolution can "
-                "add another millisecond. If an fsync is already in progress, a write may also be "
-                "held until that fsync completes. 0: no delay."},
+                "(group commit), in addition to an fsync that is already in progress. A write "
+                "waits for the commit of the previous batch, or for clients that have just "
+                "received a reply and usually write again immediately. With dozens of such "
+                "clients, the delay can be up to three times this value. Timer resolution can add "
+                "another millisecond. A single client without pipelining is never delayed. Under a "
+                "continuous load, followers that are not needed for the quorum receive up to four "
+                "batches at once. 0: no delay, and all followers receive each batch immediately."},
     {.name = "log_cache_bytes",
      .kind = Kind::kBytes,
      .default_value = "64MiB",

@@ -59,7 +59,7 @@ struct ReplicaOptions {
   // How many entries of this leader may be uncommitted. At the limit, the next batch collects
   // writes (group commit): under load that makes batches large and syncs few.
   size_t entries_inflight_max = 4;
-  // How long a batch waits at most for more writes (group_commit_delay.h). 0: it does not wait.
+  // How long a batch waits at most for more writes (group_commit.h). 0: it does not wait.
   uint64_t commit_delay_us_max = 1'000;
   // The seed of the dataset's hash function. It counts only if this node is the first leader of its
   // cluster.

@@ -37,8 +37,7 @@ WriteBatches::WriteBatches(Consensus& consensus, data::UndoLog& undo, Gates& gat
       gates_(gates),
       barrier_(barrier),
       is_held_(std::move(is_held)),
-      delay_(consensus.options().commit_delay_us_max),
-      returning_(consensus.options().commit_delay_us_max) {}
+      group_commit_(consensus.options().commit_delay_us_max) {}
 
 BatchNumber WriteBatches::add(const ReplayInputs& replay_inputs, std::string_view records,
                               data::UndoLog::Position begin, Writer* writer) {
@@ -69,15 +68,14 @@ BatchNumber WriteBatches::add(const ReplayInputs& replay_inputs, std::string_vie
 
 void WriteBatches::record_writer(Writer& writer, Batch& batch) {
   const raft::MonotonicUs now = consensus_.monotonic_us();
-  delay_.record_write(writer.last_write_period, now);
   // A client that pipelines is not expected back after its earlier batch: it waits for this one.
   const BatchNumber oldest = batches_.front().number;
   if (writer.prompt && writer.last_batch >= oldest) {
     --batches_[writer.last_batch - oldest].prompt_writers;
   }
-  writer.prompt = returning_.record_write(writer.last_batch, writer.prompt, now);
+  writer.prompt = group_commit_.record_write(writer.last_batch, writer.prompt, now);
   writer.last_batch = batch.number;
-  ++batch.writers;
+  batch.has_client_writes = true;
   if (writer.prompt) ++batch.prompt_writers;
 }
 
@@ -117,10 +115,7 @@ BatchNumber WriteBatches::batch_of(data::UndoLog::Position position) const {
 void WriteBatches::propose() {
   delay_until_.reset();
   if (is_held_()) return;
-  if (in_flight_ != 0 && batches_.front().synced_us == 0 &&
-      consensus_.durable_index() >= batches_.front().index) {
-    batches_.front().synced_us = std::max(consensus_.persisted_us(), batches_.front().proposed_us);
-  }
+  record_syncs();
   const size_t usual = consensus_.options().entries_inflight_max;
   while (in_flight_ < std::min(batches_.size(), usual * kSlowCommitInflightFactor)) {
     if (in_flight_ >= usual) {
@@ -131,7 +126,7 @@ void WriteBatches::propose() {
         return;
       }
     }
-    if (batches_[in_flight_].sealed_payload == nullptr && should_delay()) return;
+    if (batches_[in_flight_].sealed_payload == nullptr && delay(batches_[in_flight_])) return;
     if (!propose_next()) return;
   }
 }
@@ -145,17 +140,25 @@ bool WriteBatches::propose_all() {
   return true;
 }
 
-// True if the open batch should wait for more writes, until delay_until_. A client with writes in
-// several batches counts as waiting once for each, so pipelining clients are delayed less.
-bool WriteBatches::should_delay() {
-  size_t waiting = 0;
-  for (const Batch& batch : batches_) waiting += batch.writers;
+void WriteBatches::record_syncs() {
+  for (size_t i = 0; i < in_flight_ && batches_[i].index <= consensus_.durable_index(); ++i) {
+    Batch& batch = batches_[i];
+    if (batch.synced_us == 0)
+      batch.synced_us = std::max(consensus_.persisted_us(), batch.proposed_us);
+  }
+}
+
+// Lets the open batch wait for more writes, until delay_until_. False if it is due.
+bool WriteBatches::delay(Batch& open) {
   const raft::MonotonicUs now = consensus_.monotonic_us();
-  raft::MonotonicUs until_us = returning_.expected_until_us();
-  if (delay_.waits(now, waiting)) until_us = std::max(until_us, delay_.until_us());
-  if (in_flight_ != 0 && batches_[in_flight_ - 1].prompt_writers != 0) {
-    until_us = std::max(until_us, batches_[in_flight_ - 1].proposed_us +
-                                      returning_.merge_timeout_us(delay_.writers()));
+  raft::MonotonicUs until_us = group_commit_.expected_until_us();
+  // Expiry and other background deletions are not paced, or the disk would limit their rate.
+  if (in_flight_ != 0 && open.has_client_writes) {
+    const Batch& previous = batches_[in_flight_ - 1];
+    const raft::MonotonicUs deadline_us =
+        group_commit_.commit_deadline_us(previous.proposed_us, previous.synced_us);
+    open.was_paced = now < deadline_us;
+    until_us = std::max(until_us, deadline_us);
   }
   if (now >= until_us) return false;
   delay_until_ = until_us;
@@ -174,11 +177,12 @@ bool WriteBatches::propose_next() {
   batch.index = *index;
   consensus_.read_clock();  // the batch's last item may have taken long
   batch.proposed_us = consensus_.monotonic_us();
-  batch.alone_in_flight = in_flight_ == 0;
+  // Under a continuous load, further entries will follow that can share a follower's fsync.
+  if (batch.was_paced && in_flight_ == 0 && group_commit_.may_defer_appends())
+    consensus_.defer_appends(group_commit_.commit_deadline_us(batch.proposed_us, 0));
   batch.round = barrier_.last_started();
   ++in_flight_;
   unproposed_bytes_ -= batch.sealed_payload->size();
-  delay_.proposed(batch.proposed_us);
   gates_.proposed(batch.number);
   return true;
 }
@@ -197,13 +201,9 @@ std::optional<Flush> WriteBatches::commit_oldest() {
                "a gate would open before its batch is committed");
   std::optional<Flush> flush = std::move(batch.flush);
   committed_us_ = consensus_.monotonic_us();
-  if (batch.alone_in_flight) {
-    const uint64_t commit_us = committed_us_ - batch.proposed_us;
-    delay_.record_commit_latency(commit_us);
-    returning_.record_latency(
-        commit_us, batch.synced_us != 0 ? batch.synced_us - batch.proposed_us : commit_us);
-  }
-  returning_.record_commit(batch.number, batch.prompt_writers, committed_us_);
+  const raft::MonotonicUs synced_us = batch.synced_us != 0 ? batch.synced_us : committed_us_;
+  group_commit_.record_latency(committed_us_ - batch.proposed_us, synced_us - batch.proposed_us);
+  group_commit_.record_commit(batch.number, batch.prompt_writers, committed_us_);
   undo_.commit(batch.end);
   gates_.confirmed(batch.round);
   gates_.committed(batch.number, batch.index);

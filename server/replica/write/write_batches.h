@@ -15,9 +15,8 @@
 #include "server/replica/format/flush.h"
 #include "server/replica/format/payload.h"
 #include "server/replica/write/gates.h"
-#include "server/replica/write/group_commit_delay.h"
+#include "server/replica/write/group_commit.h"
 #include "server/replica/write/read_barrier.h"
-#include "server/replica/write/returning_clients.h"
 #include "storage/data/undo_log.h"
 
 namespace raftkv::server {
@@ -25,8 +24,7 @@ namespace raftkv::server {
 // What the batches remember of a client that writes.
 struct Writer {
   BatchNumber last_batch = 0;
-  GroupCommitDelay::LastWritePeriod last_write_period = 0;
-  bool prompt = false;  // see ReturningClients
+  bool prompt = false;  // see GroupCommit
 };
 
 class WriteBatches {
@@ -85,21 +83,22 @@ class WriteBatches {
     std::string payload{};
     raft::Payload sealed_payload{};  // the payload, once the batch is sealed
     uint64_t first_time_us = 0;      // of its first stamp
-    size_t writers = 0;
+    bool has_client_writes = false;
+    bool was_paced = false;  // it has waited for the commit of the previous batch
     size_t prompt_writers = 0;
     std::optional<Flush> flush{};
     // Set when it is proposed.
     raft::Index index = 0;
     raft::MonotonicUs proposed_us = 0;
     raft::MonotonicUs synced_us = 0;  // on this node; 0: not yet
-    bool alone_in_flight = false;     // no other batch was in flight
     ReadRound round = 0;  // its commit proves that this node led after this round was requested
   };
 
   Batch& open_batch(data::UndoLog::Position begin);
   void seal(Batch& batch);
   void record_writer(Writer& writer, Batch& batch);
-  bool should_delay();
+  void record_syncs();
+  bool delay(Batch& open);
   bool propose_next();
 
   Consensus& consensus_;
@@ -107,8 +106,7 @@ class WriteBatches {
   Gates& gates_;
   ReadBarrier& barrier_;
   const std::function<bool()> is_held_;
-  GroupCommitDelay delay_;
-  ReturningClients returning_;
+  GroupCommit group_commit_;
   std::deque<Batch> batches_;  // the first `in_flight_` are in the log
   size_t in_flight_ = 0;
   BatchNumber newest_ = 0;
