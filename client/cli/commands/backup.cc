@@ -2,6 +2,7 @@
 // whether it should have one.
 #include <fmt/format.h>
 #include <fmt/ranges.h>
+#include <malloc.h>
 
 #include <algorithm>
 #include <filesystem>
@@ -102,6 +103,9 @@ class BackupCommand : public CliCommand {
                                  return preview(own, common, plan, shard.slots);
                                });
     }
+    // Unless this threshold is set, glibc raises it whenever a large block is freed. The arenas of
+    // the archiver's threads would then retain freed buffers, and resident memory would creep up.
+    mallopt(M_MMAP_THRESHOLD, 128 << 10);
     if (follow_) return report_error(console, common, follow_shards(plan, common.shard));
     const auto backups = execute(console, std::move(plan), common.shard);
     if (!backups) return report_error(console, common, backups.error().text);
