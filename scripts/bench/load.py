@@ -3,6 +3,7 @@
 import contextlib
 import csv
 import dataclasses
+import json
 import os
 import re
 import shutil
@@ -12,7 +13,7 @@ from collections.abc import Callable
 
 from scripts.bench.report import progress
 from scripts.bench.servers import VALUE_BYTES, cpu_s, main_thread_cpu_s, wait_idle
-from tests.harness.cluster import HOST, die_with_parent
+from tests.harness.cluster import CLI, HOST, die_with_parent
 
 KEYS = 1_000_000
 # redis-benchmark replaces __rand_int__ with a random number below the number of keys.
@@ -121,3 +122,12 @@ def column(runs, figure="rate"):
 def ratios(runs, others, figure="rate"):
     """Round by round, because the speed of a machine drifts."""
     return [run[figure] / other[figure] for run, other in zip(runs, others)]
+
+
+def cli_bench(port, **flags):
+    """Returns the figures of raftkv-cli bench, which, unlike redis-benchmark, can keep a rate."""
+    words = [CLI, "bench", "--nodes", f"{HOST}:{port}", "--json", *(f"--{name}={value}" for name, value in flags.items())]
+    result = subprocess.run(words, capture_output=True, text=True)
+    if result.returncode or (figures := json.loads(result.stdout))["first_error"]:
+        raise RuntimeError(result.stderr.strip())
+    return figures

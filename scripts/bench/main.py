@@ -8,11 +8,12 @@ import shutil
 import signal
 import sys
 
-from scripts.bench import containers, cost, disk, features, hit_rate, instructions, round_trips, shards, snapshot, table, waits
+from scripts.bench import containers, cost, disk, features, hit_rate, instructions, round_trips, shards, snapshot, steady, table, waits
 from tests.harness.cluster import BUILD_DIR
 
 COMMANDS = {
     "table": table.run,
+    "steady": steady.run,
     "cost": cost.run,
     "instructions": instructions.run,
     "types": containers.speed,
@@ -65,10 +66,16 @@ def numbers(text):
     return [float(number) for number in text.split(",")]
 
 
+def rates(text):
+    return [positive(int)(rate) for rate in text.split(",")]
+
+
 # The type, the placeholder and the help of each option.
 OPTIONS = {
     "loads": (regex, "REGEX", "only the rows whose names match, such as '^SET c50$|lease'"),
     "delays_ms": (numbers, "LIST", "what is added to each sync; a table for each number"),
+    "delay_ms": (float, "MS", "what is added to each sync"),
+    "rates": (rates, "LIST", "requests per second"),
     "rounds": (positive(int), "N", "how often each figure is measured"),
     "seconds": (positive(float), "S", "the mean duration of one run"),
     "nodes": (positive(int), "N", "the size of the cluster"),
@@ -77,7 +84,7 @@ OPTIONS = {
     "baseline": (program, "SERVER", "the raftkv-server of another build, to compare with"),
     "json": (output_file, "FILE", "also save the figures of all runs"),
     "saved": (str, "FILE", "measure nothing, and use the figures of an earlier --json"),
-    "chart": (output_file, "FILE", "also draw the ratios as SVG"),
+    "chart": (output_file, "FILE", "also draw the results as SVG"),
     "archive_in": (str, "FOLDER", "where the archive goes; default: the disk of the nodes"),
     "rest_s": (float, "S", "the idle time before each measurement"),
     "round_trip_ms": (positive(int), "MS", "between two nodes; an even number"),

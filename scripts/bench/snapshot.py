@@ -1,17 +1,16 @@
 """What a snapshot costs the clients."""
 
 import contextlib
-import json
 import math
 import re
-import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from scripts.bench.load import cli_bench
 from scripts.bench.report import machine, print_header, print_row, progress, spread
 from scripts.bench.servers import Peer, RaftKV, fill_strings, info
-from tests.harness.cluster import CLI, HOST, until
+from tests.harness.cluster import until
 from tests.harness.wire import ConnectionLost, ErrorReply
 
 VALUE_BYTES = 100
@@ -30,14 +29,8 @@ COLUMNS = {
 
 
 def write(port, keys, seconds, rate=0):
-    """Returns the figures of raftkv-cli bench, which, unlike redis-benchmark, can keep a rate."""
-    words = [CLI, "bench", "--nodes", f"{HOST}:{port}", "--json", "--clients", 50, "--pipeline", 16, "--rate", rate]
-    words += ["--value_size", VALUE_BYTES, "--keyspace", keys]
-    words += ["--warmup_s", WARMUP_S, "--duration_s", max(math.ceil(seconds), WARMUP_S + 1)]
-    figures = json.loads(subprocess.run(list(map(str, words)), capture_output=True, text=True).stdout)
-    if figures["errors"] or figures["unknown"]:
-        raise RuntimeError(f"raftkv-cli bench: {figures['first_error']}")
-    return figures
+    timing = {"rate": rate, "warmup_s": WARMUP_S, "duration_s": max(math.ceil(seconds), WARMUP_S + 1)}
+    return cli_bench(port, clients=50, pipeline=16, value_size=VALUE_BYTES, keyspace=keys, **timing)
 
 
 def resident_kib(pid):

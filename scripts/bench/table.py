@@ -114,7 +114,7 @@ def run(
     Valkey is looked for on the PATH, and where scripts/dev/newer_servers.sh puts it. The programs of build/ are built
     first, unless RAFTKV_SKIP_BUILD=1 is set, or RAFTKV_BUILD_DIR names another build."""
     if saved:
-        results = read_saved(saved)
+        results = read_saved(saved, "disks")
     else:
         selected = chosen(LOADS, loads)
         results = {"machine": machine(), "nodes": nodes, "flags": flags, "rounds": rounds, "seconds": seconds, "disks": {}}
@@ -130,13 +130,13 @@ def run(
     show(results, chart)
 
 
-def read_saved(path):
+def read_saved(path, required_key):
     try:
         results = json_format.loads(Path(path).read_text())
     except (OSError, ValueError) as error:
         raise SystemExit(f"'{path}' can't be read: {error}")
-    if not isinstance(results, dict) or "disks" not in results:
-        raise SystemExit(f"'{path}' was not written by --json")
+    if not isinstance(results, dict) or required_key not in results:
+        raise SystemExit(f"'{path}' was not written by --json of this command")
     return results
 
 

@@ -56,6 +56,21 @@ class Bench(unittest.TestCase):
         self.assertEqual(self.bench("--saved", saved, "--chart", chart), table)
         self.assertLessEqual(set(rows), set(ElementTree.parse(chart).getroot().itertext()))
 
+    def test_steady_latencies_include_the_sync_and_an_overload_is_not_drawn_as_a_latency(self):
+        saved, chart = self.folder / "saved.json", self.folder / "chart.svg"
+        table = self.bench(
+            *("steady", "--rates", 100, "--delay_ms", 5, "--rounds", 1, "--seconds", 1, "--keys", 100, "--nodes", 1),
+            *("--json", saved, "--dir", self.folder),
+        )
+        results = json.loads(saved.read_text())
+        ours, durable, _ = (by_rate["100"][0] for by_rate in results["servers"].values())
+        self.assertGreater(min(ours["write_p50_ms"], durable["write_p50_ms"]), 4.9)
+        self.assertEqual(self.bench("steady", "--saved", saved), table)
+        ours["unsent"] = 100
+        saved.write_text(json.dumps(results))
+        self.assertIn("| RaftKV, 1 node | 100 | overload |", self.bench("steady", "--saved", saved, "--chart", chart))
+        self.assertLessEqual({*results["servers"], "overload"}, set(ElementTree.parse(chart).getroot().itertext()))
+
     def test_the_cost_of_a_command_is_measured_also_through_a_proxy(self):
         table = self.bench("cost", "--loads", "^GET c50(, proxied)?$", "--rounds", 1, "--seconds", 0.02, "--keys", 1000, "--dir", self.folder)
         rows = [line.split(" | ") for line in table.splitlines() if line.startswith("| GET")]
