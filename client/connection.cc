@@ -82,6 +82,14 @@ void Connection::use_password(std::string password, std::string user) {
   process_auth_command().push_back(std::move(password));
 }
 
+const std::vector<std::string>& Connection::process_login() {
+  return process_auth_command();
+}
+
+const TlsOptions& Connection::process_tls() {
+  return process_tls_options();
+}
+
 void Connection::use_tls(TlsOptions tls) {
   process_tls_options() = std::move(tls);
 }

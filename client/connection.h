@@ -54,6 +54,9 @@ class Connection {
   static void use_password(std::string password, std::string user = "");
   // Sets the TLS options of all connections. Call it before the first one is made.
   static void use_tls(TlsOptions tls);
+  // What these two have set. The login is the words of AUTH, or empty.
+  static const std::vector<std::string>& process_login();
+  static const TlsOptions& process_tls();
 
   // If `address` has a host name, the system's resolver blocks the thread, also that of an IoLoop,
   // and has its own time limit. The error is short: "Connection refused", "timed out". After an

@@ -25,7 +25,7 @@ struct Section {
 
 const std::vector<Section> kSections = {
     {"Inspect the cluster", {status_commands(), doctor_commands(), events_commands()}},
-    {"Read and write keys", {key_commands(), bench_commands()}},
+    {"Read and write keys", {key_commands(), bench_commands(), proxy_commands()}},
     {"Manage change streams", {changes_commands()}},
     {"Manage members and upgrades", {members_commands(), upgrade_commands()}},
     {"Manage shards", {shards_commands(), reshard_commands()}},

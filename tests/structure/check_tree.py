@@ -62,6 +62,8 @@ MAY_INCLUDE = {
     ),
     # The simulator runs the mover's state machines, so they use no connection.
     "client/shards/core": ("client/shards/core/", "client/reply.h"),
+    "client/proxy": ("client/", "resp/"),
+    "client/proxy/core": ("client/proxy/core/", "resp/"),
     "tests": ("tests/", "server/", "raft/", "storage/", "resp/", "client/"),
 }
 # The folders of server/ are layers, listed from the bottom up. A file may include its own layer and those below it.
@@ -75,11 +77,11 @@ REPLICA_LAYERS = (
     *("feed", "execute", "shard", "digest", "apply"),
 )
 # And for those of client/.
-CLIENT_LAYERS = ("admin", "transfer", "backup", "bench", "import", "migrate", "shards", "changes", "cli")
+CLIENT_LAYERS = ("admin", "transfer", "backup", "bench", "import", "migrate", "shards", "changes", "proxy", "cli")
 LAYERS = {"server": SERVER_LAYERS, "server/replica": REPLICA_LAYERS, "client": CLIENT_LAYERS}
 # By prefix of a library's header: the only folders that may include it. Other headers may be included everywhere.
 LIBRARY_HOMES = {
-    "uv.h": ("server", "tests"),
+    "uv.h": ("server", "client/proxy", "tests"),
     "rocksdb/": ("storage/log/rocksdb", "tests"),
     "openssl/ssl.h": ("base/tls", "tests"),
     "hiredis": ("client", "tests"),
@@ -87,7 +89,7 @@ LIBRARY_HOMES = {
     "gflags/": ("server", "client", "tests"),
 }
 # The simulator runs these folders. So they must use neither the loop nor the disk, whatever the rules above allow.
-PURE = dict.fromkeys(("server/command", "server/replica", "server/session", "server/lua"), ("uv.h", "rocksdb/", "gflags/"))
+PURE = dict.fromkeys(("server/command", "server/replica", "server/session", "server/lua", "client/proxy/core"), ("uv.h", "rocksdb/", "gflags/"))
 
 # In parts, so that this file does not match.
 UNFINISHED = re.compile(r"\b(TO" + r"DO|FIX" + r"ME|X" + r"XX|HA" + r"CK)\b|(?i:not" + r" implemented)")

@@ -10,6 +10,7 @@ CliCommandSpecs doctor_commands();
 CliCommandSpecs events_commands();
 CliCommandSpecs key_commands();
 CliCommandSpecs bench_commands();
+CliCommandSpecs proxy_commands();
 CliCommandSpecs changes_commands();
 CliCommandSpecs members_commands();
 CliCommandSpecs upgrade_commands();

@@ -4,6 +4,7 @@ import subprocess
 import unittest
 
 from tests.harness.cluster import main, until
+from tests.harness.ports import HOST, free_port_base
 from tests.harness.shards import ShardedCluster, shard_state
 from tests.harness.wire import moved_to
 
@@ -31,6 +32,11 @@ class ThreeShards(unittest.TestCase):
             if node is not new:
                 until(lambda node=node: moved_to(node.call("GET", key)) == new.address, 10, f"{node} names {new}")
         self.assertEqual(new.call("GET", key), b"v")
+
+    def test_the_sidecar_proxy_refuses_to_start(self):
+        done = self.sharded.run_cli("proxy", "--listen", f"{HOST}:{free_port_base(1)}")
+        self.assertEqual(done.returncode, 1)
+        self.assertIn("does not support several shards", done.stderr)
 
     def test_redis_cli_finds_all_slots_and_follows_redirects(self):
         address = "%s:%d" % self.leader(3).address

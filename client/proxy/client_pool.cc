@@ -1,0 +1,151 @@
+#include "client/proxy/client_pool.h"
+
+#include <sys/resource.h>
+
+#include <algorithm>
+
+namespace raftkv::client::proxy {
+
+namespace {
+
+constexpr uint64_t kSweepMs = 50;
+constexpr uint64_t kLingerMs = 500;
+constexpr int kAcceptsPerEvent = 64;
+
+// Raises the limit on open files, and returns how many clients it allows.
+size_t reserve_descriptors() {
+  constexpr size_t kClientsMax = 10'000;
+  constexpr size_t kOtherDescriptors = 160;
+  rlimit files{};
+  getrlimit(RLIMIT_NOFILE, &files);
+  const rlimit raised{files.rlim_max, files.rlim_max};
+  const size_t limit = setrlimit(RLIMIT_NOFILE, &raised) == 0 ? files.rlim_max : files.rlim_cur;
+  return std::min(kClientsMax, (limit - std::min(limit / 2, kOtherDescriptors)) / 2);
+}
+
+}  // namespace
+
+ClientPool::ClientPool(Environment& environment, const LeaderFinder& finder, SessionKeeper& keeper,
+                       Descriptor listener)
+    : environment_(environment),
+      finder_(finder),
+      keeper_(keeper),
+      clients_max_(reserve_descriptors()) {
+  listener_.emplace(environment.loop, std::move(listener), [this] { accept(); });
+}
+
+void ClientPool::accept() {
+  constexpr std::string_view kFull = "-ERR max number of clients reached\r\n";
+  for (int i = 0; i < kAcceptsPerEvent; ++i) {
+    Descriptor descriptor = listener_->accept();
+    if (!descriptor.valid()) return;
+    if (clients_.size() >= clients_max_) {
+      ++rejected_;
+      send(descriptor.get(), kFull.data(), kFull.size(), MSG_NOSIGNAL);
+      continue;
+    }
+    const uint64_t id = ++last_id_;
+    Client& client = clients_.try_emplace(id, environment_.context, id).first->second;
+    client.socket = std::make_unique<Socket>(
+        environment_.loop, std::move(descriptor),
+        [this, &client] { on_ready(client, *client.socket, client.connection.from_client); });
+  }
+}
+
+void ClientPool::on_ready(Client& client, Socket& socket, ByteQueue& input) {
+  environment_.read_clock();
+  socket.receive(input);
+  serve(client);
+  enforce_memory_limit();
+}
+
+void ClientPool::tick() {
+  const ProxyContext& context = environment_.context;
+  if (std::exchange(route_, context.route) == context.route && context.now_ms < sweep_at_ms_)
+    return;
+  sweep_at_ms_ = context.now_ms + kSweepMs;
+  for (auto next = clients_.begin(); next != clients_.end();) {
+    Client& client = next++->second;
+    acknowledge(client);
+    serve(client);
+  }
+  enforce_memory_limit();
+}
+
+void ClientPool::serve(Client& client) {
+  ProxiedConnection& connection = client.connection;
+  if (client.socket->ended()) connection.on_client_eof();
+  connection.advance();
+  serve_link(client);
+  client.socket->send(connection.to_client);
+  if (client.socket->failed() || may_close(client)) return remove(client);
+  client.socket->watch(connection.reads_client());
+  if (client.link) client.link->watch(connection.reads_leader());
+  memory_ -= client.memory;
+  client.memory = connection.memory() + (client.link ? client.link->memory() : 0);
+  memory_ += client.memory;
+}
+
+// The loop ends, because the connection delays its next attempt after repeated failures.
+void ClientPool::serve_link(Client& client) {
+  ProxiedConnection& connection = client.connection;
+  while (true) {
+    if (!connection.has_link()) {
+      client.link.reset();
+      if (!connection.wants_link()) return;
+      connection.open_link();
+      client.link = finder_.leader().connect(environment_, [this, &client] {
+        on_ready(client, *client.link, client.connection.from_leader);
+      });
+    }
+    client.link->send(connection.to_leader);
+    if (!client.link->ended()) return;
+    connection.drop_link();
+    connection.advance();
+  }
+}
+
+// Closing a socket with unread input resets the connection, and the client could lose replies.
+bool ClientPool::may_close(Client& client) const {
+  if (!client.connection.finished() || !client.connection.to_client.empty()) return false;
+  if (client.close_at_ms == 0) {
+    client.socket->shut_down_output();
+    client.close_at_ms = environment_.context.now_ms + kLingerMs;
+  }
+  return client.socket->ended() || environment_.context.now_ms >= client.close_at_ms;
+}
+
+void ClientPool::acknowledge(Client& client) {
+  if (const auto number = client.connection.take_acknowledgement())
+    keeper_.acknowledge(client.id, *number);
+}
+
+void ClientPool::remove(Client& client) {
+  client.connection.close();
+  acknowledge(client);
+  memory_ -= client.memory;
+  clients_.erase(clients_.find(client.id));
+}
+
+void ClientPool::enforce_memory_limit() {
+  while (memory_ > environment_.plan.memory_bytes_max) {
+    const auto memory_of = [](const auto& entry) { return entry.second.memory; };
+    Client& largest = std::ranges::max_element(clients_, {}, memory_of)->second;
+    environment_.plan.log(fmt::format(
+        "closing a connection with {} bytes of buffers, because --max_memory is reached",
+        largest.memory));
+    ++evicted_;
+    remove(largest);
+  }
+}
+
+void ClientPool::drain() {
+  listener_.reset();
+  for (auto& [id, client] : clients_) client.connection.drain();
+}
+
+void ClientPool::abort() {
+  for (auto& [id, client] : clients_) client.connection.abort();
+}
+
+}  // namespace raftkv::client::proxy

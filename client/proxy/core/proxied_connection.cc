@@ -1,0 +1,334 @@
+#include "client/proxy/core/proxied_connection.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/ascii.h"
+
+namespace raftkv::client::proxy {
+
+namespace sidecar = resp::sidecar;
+using sidecar::FrameKind;
+
+namespace {
+
+constexpr size_t kPipelineBytesMax = size_t{1} << 20;
+constexpr size_t kUnreadReplyBytesMax = size_t{16} << 20;
+constexpr uint64_t kRetryDelayMinMs = 10;
+constexpr uint64_t kRetryDelayMaxMs = 1000;
+// A longer gap between two calls means that the proxy itself was suspended.
+constexpr uint64_t kClockStepMaxMs = 1000;
+
+constexpr std::string_view kUnknownReply =
+    "-UNKNOWN the sidecar proxy could not learn the outcome of this command; it may or may not "
+    "take effect\r\n";
+constexpr std::string_view kNotSentReply =
+    "-CLUSTERDOWN the sidecar proxy could not reach a leader in time; the command did not take "
+    "effect\r\n";
+
+bool is_one_of(std::string_view name, std::initializer_list<std::string_view> names) {
+  return std::ranges::any_of(names, [name](std::string_view one) { return same_word(name, one); });
+}
+
+// The status that the client may assume after a request that the proxy has failed itself.
+uint8_t status_after_failure(uint8_t status, std::string_view request) {
+  resp::RequestParser parser;
+  parser.parse(request);
+  const std::string_view name = parser.args().front();
+  if (same_word(name, "multi")) return status | sidecar::kInMulti;
+  if (same_word(name, "watch")) return status | sidecar::kWatching;
+  if (is_one_of(name, {"exec", "discard"}) && (status & sidecar::kInMulti) != 0)
+    return status & ~(sidecar::kInMulti | sidecar::kMultiFailed | sidecar::kWatching);
+  // Later commands of a pipeline must not run as the wrong user, or in the wrong database.
+  if (is_one_of(name, {"auth", "hello", "select", "reset", "client", "quit"}))
+    return status | sidecar::kPinned;
+  return status;
+}
+
+}  // namespace
+
+void ProxiedConnection::advance() {
+  read_leader();
+  if (!finished_) follow_route();
+  read_client();
+  check_timeout();
+  finish_if_done();
+  if (link_ == Link::kServing) send_requests();
+}
+
+// --- the link ------------------------------------------------------------------------------------
+
+void ProxiedConnection::follow_route() {
+  const Route before = std::exchange(route_, context_.route);
+  if (route_ == before) return;
+  if (route_.epoch != before.epoch) drop_link();
+  // Only a later term proves anything about an earlier one. The cluster must have been replaced.
+  if (route_.term < before.term) fail_requests(in_doubt_);
+  retry_at_ms_ = retry_delay_ms_ = 0;
+}
+
+bool ProxiedConnection::wants_link() const {
+  return !has_link() && !finished_ && route_.reachable && context_.now_ms >= retry_at_ms_ &&
+         (!requests_.empty() || has(sidecar::kCaching));
+}
+
+void ProxiedConnection::open_link() {
+  link_ = Link::kAttaching;
+  to_leader.append(context_.login);
+  to_leader.append(sidecar::request_of("RAFT.PROXY", "ATTACH", context_.secret,
+                                       in_doubt_ != 0 ? session_ : 0, route_.term, id_,
+                                       first_number_));
+}
+
+void ProxiedConnection::drop_link() {
+  const Link dropped = std::exchange(link_, Link::kNone);
+  from_leader.clear();
+  to_leader.clear();
+  if (dropped == Link::kNone || finished_) return;
+  next_login_.reset();
+  next_settings_.reset();
+  context_.link_lost_at_ms = context_.now_ms;
+  retry_at_ms_ = context_.now_ms + retry_delay_ms_;
+  retry_delay_ms_ = std::clamp(2 * retry_delay_ms_, kRetryDelayMinMs, kRetryDelayMaxMs);
+  if (dropped != Link::kServing) return;
+  ++context_.counters.lost_links;
+  if (has(sidecar::kCaching)) to_client.append(sidecar::kInvalidateAll);
+}
+
+// --- from the leader -----------------------------------------------------------------------------
+
+void ProxiedConnection::read_leader() {
+  while (!from_leader.empty() && !finished_) {
+    const std::string_view bytes = from_leader.view();
+    size_t size = 0;
+    // AUTH, and a refused ATTACH, have ordinary replies.
+    if (bytes.front() == '+' || bytes.front() == '-') {
+      size = bytes.find('\n') + 1;
+      if (size != 0 && bytes.front() == '-') on_attach_error(bytes.substr(0, size));
+    } else if (const auto frame = sidecar::peek_frame(bytes)) {
+      size = frame->size();
+      on_frame(*frame);
+    }
+    if (size == 0 || !has_link()) return;
+    from_leader.consume(size);
+  }
+}
+
+// A new client is told why the leader refuses it, such as for maxclients. Others keep trying.
+void ProxiedConnection::on_attach_error(std::string_view error) {
+  if (first_number_ == 0 && in_doubt_ == 0 && error.starts_with("-ERR ")) {
+    to_client.append(error);
+    finished_ = true;
+  }
+  drop_link();
+}
+
+void ProxiedConnection::on_frame(const sidecar::Frame& frame) {
+  switch (frame.kind) {
+    case FrameKind::kReply:
+      return in_doubt_ != 0 ? on_reply(frame) : drop_link();
+    case FrameKind::kBlocked:
+      return in_doubt_ != 0 ? on_blocked(frame.body) : drop_link();
+    case FrameKind::kPush:
+      return to_client.append(frame.body);
+    case FrameKind::kLogin:
+      next_login_ = Replay{frame.detail, std::string(frame.body)};
+      return;
+    case FrameKind::kSettings:
+      next_settings_ = Replay{frame.detail, std::string(frame.body)};
+      return;
+    case FrameKind::kResend:
+      pipeline_max_ = pipeline_max_ / 2 + 1;
+      context_.counters.resent += std::exchange(in_doubt_, 0);
+      return;
+    case FrameKind::kAttached:
+      return on_attached();
+    case FrameKind::kForgotten:
+      if (context_.route.session == session_) context_.route.session = 0;
+      return fail_requests(in_doubt_);
+    case FrameKind::kRefused:
+      return finish_unresumable();
+  }
+  drop_link();
+}
+
+void ProxiedConnection::on_reply(const sidecar::Frame& frame) {
+  to_client.append(frame.body);
+  status_ = frame.detail;
+  if (next_login_) login_ = *std::exchange(next_login_, std::nullopt);
+  if (next_settings_) settings_ = *std::exchange(next_settings_, std::nullopt);
+  if (!has(sidecar::kInMulti)) {
+    if (transaction_.count != 0) std::exchange(transaction_, {});  // frees its memory
+  } else if (!has(sidecar::kMultiFailed)) {
+    transaction_.requests += requests_.front();
+    ++transaction_.count;
+  }
+  if (link_ == Link::kAttaching) {
+    ++context_.counters.recovered;
+    // No leader tracks the keys of a recovered reply.
+    if (has(sidecar::kCaching)) to_client.append(sidecar::kInvalidateAll);
+  }
+  has_receipts_ |= has(sidecar::kStored);
+  finished_ = has(sidecar::kClosing);
+  pipeline_max_ = std::min(pipeline_max_ + 1, kPipelineMax);
+  pop_request();
+}
+
+void ProxiedConnection::on_blocked(std::string_view replacement) {
+  blocked_since_ms_ = blocked_since_ms_.value_or(context_.now_ms);
+  stalled_ms_ = retry_delay_ms_ = 0;
+  if (replacement.empty()) return;
+  request_bytes_ = request_bytes_ - requests_.front().size() + replacement.size();
+  requests_.front() = replacement;
+}
+
+void ProxiedConnection::on_attached() {
+  context_.counters.resent += std::exchange(in_doubt_, 0);
+  if (has(sidecar::kPinned)) return finish_unresumable();
+  link_ = Link::kServing;
+  if (requests_.empty()) stalled_ms_ = 0;
+  for (const Replay* replay : {&login_, &settings_, &transaction_}) {
+    if (replay->count == 0) continue;
+    to_leader.append(sidecar::request_of(sidecar::kReplay, replay->count));
+    to_leader.append(replay->requests);
+  }
+  const uint64_t blocked_ms = context_.now_ms - blocked_since_ms_.value_or(context_.now_ms);
+  to_leader.append(sidecar::request_of(sidecar::kStart, first_number_, status_, blocked_ms));
+}
+
+// --- from the client -----------------------------------------------------------------------------
+
+bool ProxiedConnection::in_transaction() const {
+  return has(sidecar::kInMulti) || has(sidecar::kWatching);
+}
+
+void ProxiedConnection::read_client() {
+  while (!finished_ && !from_client.empty() && requests_.size() < kPipelineMax &&
+         request_bytes_ < kPipelineBytesMax) {
+    if (draining_ && !(requests_.empty() && in_transaction())) return;
+    const std::string_view bytes = from_client.view();
+    const resp::ParseStatus parsed = parser_.parse(bytes);
+    if (parsed == resp::ParseStatus::kNeedMore || parsed == resp::ParseStatus::kError) return;
+    if (parsed == resp::ParseStatus::kRequest) {
+      requests_.push_back(bytes.front() == '*' ? std::string(bytes.substr(0, parser_.consumed()))
+                                               : sidecar::encode_request(parser_.args()));
+      request_bytes_ += requests_.back().size();
+      ++context_.counters.requests;
+    }
+    from_client.consume(parser_.consumed());
+  }
+}
+
+void ProxiedConnection::send_requests() {
+  const size_t end = std::min(requests_.size(), pipeline_max_);
+  if (end <= in_doubt_) return;
+  if (in_doubt_ == 0 || session_ == 0) session_ = route_.session;
+  to_leader.append(sidecar::request_of(sidecar::kSend, session_, first_number_,
+                                       first_number_ + in_doubt_, end - in_doubt_));
+  for (; in_doubt_ < end; ++in_doubt_) to_leader.append(requests_[in_doubt_]);
+}
+
+void ProxiedConnection::pop_request() {
+  request_bytes_ -= requests_.front().size();
+  requests_.pop_front();
+  ++first_number_;
+  if (in_doubt_ != 0) --in_doubt_;
+  blocked_since_ms_.reset();
+  stalled_ms_ = retry_delay_ms_ = 0;
+}
+
+// --- failing and ending --------------------------------------------------------------------------
+
+// A command may take any time while its link works, as BLPOP does.
+void ProxiedConnection::check_timeout() {
+  if (const auto last = std::exchange(last_stalled_at_ms_, std::nullopt))
+    stalled_ms_ += std::min(context_.now_ms - *last, kClockStepMaxMs);
+  const bool listens = has_link() && (has(sidecar::kPinned) || has(sidecar::kCaching));
+  const bool works = link_ == Link::kServing && route_.reachable && !client_eof_;
+  if (works ? requests_.empty() || blocked_since_ms_ : requests_.empty() && !listens)
+    stalled_ms_ = 0;
+  if (finished_ || works || (requests_.empty() && !listens)) return;
+  last_stalled_at_ms_ = context_.now_ms;
+  if (stalled_ms_ >= context_.outcome_timeout_ms) fail_requests(SIZE_MAX);
+}
+
+// Answers up to `count` requests with an error, including all that are in doubt.
+void ProxiedConnection::fail_requests(size_t count) {
+  drop_link();
+  if (count == 0 || requests_.empty()) return;
+  abandoned_requests_ |= in_doubt_ != 0;
+  // The proxy cannot tell which of the requests expect a reply.
+  if (has(sidecar::kSilent)) return finish_unresumable();
+  for (; count != 0 && !requests_.empty(); --count) {
+    // The errors may be much longer than the requests.
+    if (in_doubt_ == 0 && !reads_leader()) break;
+    ++(in_doubt_ != 0 ? context_.counters.unknown : context_.counters.refused);
+    to_client.append(in_doubt_ != 0 ? kUnknownReply : kNotSentReply);
+    status_ = status_after_failure(status_, requests_.front());
+    pop_request();
+    read_client();
+  }
+  transaction_ = {};
+  if (!has(sidecar::kInMulti)) return;
+  // The rest of the transaction must not run, neither with EXEC nor as single commands.
+  transaction_ = {1, sidecar::request_of("MULTI")};
+  status_ |= sidecar::kMultiFailed;
+}
+
+void ProxiedConnection::finish_if_done() {
+  if (!finished_ && requests_.empty() && !parser_.error().empty()) {
+    to_client.append("-" + parser_.error() + "\r\n");
+    finished_ = true;
+  }
+  if (!finished_ && !has_link() && in_doubt_ == 0 && has(sidecar::kPinned)) finish_unresumable();
+  // A client that has left must not pop an element, whether now or after an outage.
+  const bool interrupted = !has_link() && (in_doubt_ != 0 || !route_.reachable);
+  finished_ |= client_eof_ && (requests_.empty() || blocked_since_ms_ || interrupted);
+  if (draining_ && blocked_since_ms_) {
+    // The next link cancels the command, or recovers the element that it has just taken.
+    finished_ |= in_doubt_ == 0;
+    if (link_ == Link::kServing) drop_link();
+  }
+  finished_ |= draining_ && requests_.empty() && !in_transaction();
+  if (!finished_) return;
+  drop_link();
+  from_client.clear();
+}
+
+void ProxiedConnection::finish_unresumable() {
+  ++context_.counters.unresumable;
+  finished_ = true;
+}
+
+void ProxiedConnection::abort() {
+  if (!finished_) fail_requests(requests_.size());
+  finished_ = true;
+}
+
+// --- resources -----------------------------------------------------------------------------------
+
+// Many clients send a whole pipeline before they read, and a blocked client may hang up behind any
+// amount of input. In these cases only the proxy's memory limit applies.
+bool ProxiedConnection::reads_client() const {
+  return !client_eof_ && (from_client.size() < kPipelineBytesMax || requests_.empty() ||
+                          !reads_leader() || blocked_since_ms_);
+}
+
+bool ProxiedConnection::reads_leader() const {
+  return to_client.size() < kUnreadReplyBytesMax || link_ == Link::kAttaching;
+}
+
+size_t ProxiedConnection::memory() const {
+  return from_client.memory() + to_client.memory() + from_leader.memory() + to_leader.memory() +
+         request_bytes_ + requests_.size() * sizeof(std::string) + login_.requests.capacity() +
+         settings_.requests.capacity() + transaction_.requests.capacity() +
+         parser_.args().capacity() * sizeof(std::string_view);
+}
+
+std::optional<uint64_t> ProxiedConnection::take_acknowledgement() {
+  const bool had_receipts = std::exchange(has_receipts_, false);
+  if (finished_ && (in_doubt_ != 0 || abandoned_requests_)) return sidecar::kClosed;
+  return had_receipts ? std::optional(first_number_) : std::nullopt;
+}
+
+}  // namespace raftkv::client::proxy

@@ -1,0 +1,75 @@
+"""The sidecar proxy as a process beside a test."""
+
+import os
+import subprocess
+import tempfile
+import urllib.error
+import urllib.request
+
+from tests.harness.cluster import CLI, TIME_FACTOR, die_with_parent, until
+from tests.harness.ports import HOST, HTTP_OFFSET, free_port_base
+from tests.harness.wire import Connection
+
+
+class Sidecar:
+    """A context manager that waits until the proxy is ready. The proxy logs in as the cluster's user. `flags` are
+    further arguments, such as for TLS. `path`: a Unix socket to listen on. `nodes`: replaces the cluster's addresses."""
+
+    def __init__(self, cluster, *flags, path=None, nodes=None):
+        self.port = free_port_base(1)
+        self.address = path or (HOST, self.port)
+        self.http_address = f"{HOST}:{self.port + HTTP_OFFSET}"
+        self.command = [CLI, "proxy", "--listen", path or f"{HOST}:{self.port}", "--http", self.http_address]
+        self.command += ["--nodes", nodes or cluster.node_list, *map(str, flags)]
+        self.environment = {**os.environ, "RAFTKV_PASSWORD": cluster.password or "", "RAFTKV_USER": cluster.user or ""}
+        self.log = tempfile.TemporaryFile("a+")
+        self.process = None
+
+    def __enter__(self):
+        try:
+            self.start()
+        except BaseException:
+            self.kill()
+            raise
+        return self
+
+    def __exit__(self, *_):
+        with self.log:
+            self.kill()
+            assert self.process.returncode in (0, -9), f"the proxy has failed with code {self.process.returncode}: {self.output()}"
+
+    def start(self):
+        self.log.truncate(0)
+        self.process = subprocess.Popen(self.command, stdout=self.log, stderr=self.log, env=self.environment, preexec_fn=die_with_parent)
+        until(lambda: "Ready" in self.output() or self.process.poll() is not None, 20, "the proxy is ready")
+        assert self.process.poll() is None, self.output()
+
+    def kill(self):
+        self.process.kill()
+        self.process.wait()
+
+    def terminate(self):
+        """SIGTERM. Returns the exit code."""
+        self.process.terminate()
+        return self.process.wait(15 * TIME_FACTOR)
+
+    def output(self):
+        return os.pread(self.log.fileno(), 1 << 20, 0).decode()
+
+    def connect(self, timeout=30.0):
+        """The connection is not logged in."""
+        return Connection(self.address, timeout * TIME_FACTOR)
+
+    def get(self, path):
+        """The status and the body of an HTTP request."""
+        try:
+            response = urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://{self.http_address}{path}", timeout=10 * TIME_FACTOR)
+        except urllib.error.HTTPError as error:
+            response = error
+        with response:
+            return response.status, response.read().decode()
+
+    def metric(self, name):
+        """`name` has no prefix: "commands_total"."""
+        values = dict(line.split() for line in self.get("/metrics")[1].splitlines() if not line.startswith("#"))
+        return int(values["raftkv_proxy_" + name])

@@ -1,0 +1,187 @@
+"""The sidecar proxy as a process: its sockets, its search for the leader, its limits and its shutdown."""
+
+import concurrent.futures
+import contextlib
+import os
+import pathlib
+import re
+import socket
+import tempfile
+import threading
+import unittest
+
+from tests.harness.certificates import Authority
+from tests.harness.cluster import ROOT, TIME_FACTOR, Cluster, ClusterTestCase, main, until
+from tests.harness.ports import HOST, free_port_base
+from tests.harness.sidecar import Sidecar
+from tests.harness.wire import ConnectionLost, encode
+
+
+def wait_blocked(node, count):
+    until(lambda: node.info("clients")["blocked_clients"] == str(count), 10, f"{count} clients are blocked")
+
+
+class Failovers(unittest.TestCase):
+    def test_clients_notice_no_transfer_crash_or_freeze(self):
+        with Cluster(3) as cluster, contextlib.ExitStack() as stack:
+            proxy = stack.enter_context(Sidecar(cluster, nodes=f"localhost:{cluster.wait_leader().port}"))
+            writer, worker, subscriber = (stack.enter_context(proxy.connect()) for _ in range(3))
+            worker.send("BLPOP", "jobs", 0)
+            subscriber.call("SUBSCRIBE", "news")
+            self.assertEqual(writer.pipeline([("SELECT", 1), ("SET", "n", 0)]), ["OK", "OK"])
+            count, stop = 0, threading.Event()
+
+            def write():
+                nonlocal count
+                while not stop.is_set():
+                    replies = writer.pipeline([("GET", "n"), ("INCR", "n"), ("MULTI",), ("INCR", "n"), ("EXEC",)])
+                    self.assertEqual(replies, [b"%d" % count, count + 1, "OK", "QUEUED", [count + 2]])
+                    count += 2
+
+            def progress():
+                goal = count + 20
+                until(lambda: count >= goal or writing.done(), 30, "the writer continues")
+
+            writing = stack.enter_context(concurrent.futures.ThreadPoolExecutor()).submit(write)
+            stack.callback(stop.set)
+            for fault, cure in (("kill", "start"), ("pause", "resume"), ("terminate", "start")):
+                progress()
+                leader = cluster.wait_leader()
+                getattr(leader, fault)()
+                progress()
+                getattr(leader, cure)()
+                cluster.wait_all()
+            stop.set()
+            writing.result()
+            cluster.call("RPUSH", "jobs", "job")
+            self.assertEqual(worker.read(), [b"jobs", b"job"])
+            self.assertTrue(subscriber.closed_within(TIME_FACTOR))
+            self.assertGreaterEqual(proxy.metric("lost_links_total"), 3)
+
+    def test_an_outage_gives_unknown_and_the_connection_stays_open(self):
+        with Cluster(1) as cluster, Sidecar(cluster, "--outcome_timeout_ms", int(300 * TIME_FACTOR)) as proxy, proxy.connect() as client:
+            self.assertEqual(client.call("INCR", "n"), 1)
+            cluster.nodes[0].pause()
+            self.assertRegex(client.call("INCR", "n"), "^UNKNOWN")
+            self.assertRegex(client.call("INCR", "n"), "^CLUSTERDOWN")
+            self.assertEqual([proxy.get(path)[0] for path in ("/livez", "/readyz", "/other")], [200, 503, 404])
+            self.assertEqual(proxy.metric("unknown_outcomes_total"), 1)
+            cluster.nodes[0].kill()
+            cluster.nodes[0].start()
+            until(lambda: proxy.get("/readyz")[0] == 200, 20, "the proxy is ready again")
+            self.assertEqual(client.call("INCR", "n"), 2)
+
+
+class OneNode(ClusterTestCase):
+    NODES = 1
+
+    def setUp(self):
+        self.node = self.cluster.wait_leader()
+        self.node.call("FLUSHALL")
+        for session in self.sessions():
+            self.node.call("RAFT.SESSION", "CLOSE", session)
+        self.path = os.path.join(self.enterContext(tempfile.TemporaryDirectory()), "socket")
+        self.proxy = self.enterContext(Sidecar(self.cluster, "--max_memory", "32MiB", path=self.path))
+        self.client = self.enterContext(self.proxy.connect())
+
+    def sessions(self):
+        return [fields[1] for fields in self.node.call("RAFT.SESSION", "LIST")]
+
+    def test_a_long_pipeline_that_is_sent_before_any_reply_is_read(self):
+        self.client.send_raw(encode("INCR", "n") * 100_000)
+        self.client.socket.shutdown(socket.SHUT_WR)
+        self.assertTrue(all(self.client.read() == n for n in range(1, 100_001)))
+
+    def test_short_and_idle_connections_leave_nothing_on_the_nodes(self):
+        empty = self.node.raft()["raft_session_bytes"]
+        job = b"j" * 1_000_000
+        self.assertEqual(self.client.pipeline([("RPUSH", "q", job), ("LPOP", "q")]), [1, job])
+        for n in range(1, 101):
+            with self.proxy.connect() as short:
+                self.assertEqual(short.call("INCR", "n"), n)
+        until(lambda: self.node.raft()["raft_session_bytes"] == empty, 10, "all receipts are dropped")
+
+    def test_bad_input_is_treated_as_by_a_node(self):
+        def answer(connection, data):
+            with connection:
+                connection.send_raw(b"PING\r\n" + data)
+                return connection.socket.makefile("rb").read()
+
+        for data in (b"*1\r\n$x\r\n", b"*x\r\n", b"*1\r\n+a\r\n", b'GET "a\r\n', b"\r\n*0\r\nGET\r\nNOSUCH 'a b'\r\nQUIT\r\nPING\r\n"):
+            self.assertEqual(answer(self.proxy.connect(), data), answer(self.node.connect(), data))
+        self.assertEqual(answer(self.proxy.connect(), b"POST / HTTP/1.1\r\nSET k v\r\n"), b"+PONG\r\n")
+        self.assertEqual(self.client.call("DBSIZE"), 0)
+
+    def test_a_blocked_client_that_has_left_takes_no_element(self):
+        self.client.send("BLPOP", "q", 0)
+        wait_blocked(self.node, 1)
+        self.client.close()
+        wait_blocked(self.node, 0)
+        self.assertEqual([self.node.call("RPUSH", "q", "job"), self.node.call("LLEN", "q")], [1, 1])
+
+    def test_the_memory_limit_closes_only_the_largest_connection(self):
+        with self.proxy.connect() as greedy, self.assertRaises(ConnectionLost):
+            for _ in range(200):
+                greedy.send("ECHO", b"x" * 1_000_000)
+        self.assertEqual(self.proxy.metric("evicted_connections_total"), 1)
+        self.assertEqual(self.client.call("PING"), "PONG")
+
+    def test_a_closed_session_is_replaced(self):
+        self.node.call("RAFT.SESSION", "CLOSE", *self.sessions())
+        self.assertRegex(str(self.client.call("INCR", "a")), "^UNKNOWN|^1$")
+        self.assertEqual(self.client.call("INCR", "b"), 1)
+
+    def test_a_shutdown_lets_a_transaction_finish_and_closes_the_session(self):
+        self.client.pipeline([("MULTI",), ("INCR", "n")])
+        with self.proxy.connect() as worker:
+            worker.send("BLPOP", "q", 0)
+            wait_blocked(self.node, 1)
+            self.proxy.process.terminate()
+            self.assertTrue(worker.closed_within(5))
+        self.assertEqual(self.proxy.get("/readyz")[0], 503)
+        self.assertEqual(self.client.call("EXEC"), [1])
+        self.assertEqual(self.proxy.process.wait(20), 0)
+        self.assertEqual((self.sessions(), os.path.exists(self.path)), ([], False))
+
+    def test_only_the_socket_of_a_dead_proxy_is_replaced(self):
+        self.assertIn("Address already in use", self.cluster.run_cli("proxy", "--listen", self.path).stderr)
+        self.client.call("INCR", "n")
+        self.proxy.kill()
+        self.proxy.start()
+        with self.proxy.connect() as client:
+            self.assertEqual(client.call("INCR", "n"), 2)
+
+
+class Access(unittest.TestCase):
+    def expect_refusal(self, cluster, reason, *flags, host=HOST):
+        done = cluster.run_cli("proxy", "--listen", f"{host}:{free_port_base(1)}", *flags)
+        self.assertNotEqual(done.returncode, 0)
+        self.assertIn(reason, done.stderr)
+
+    def test_a_public_address_and_an_old_cluster_are_refused(self):
+        with Cluster(1, ["--max_cluster_version=2"]) as cluster:
+            self.expect_refusal(cluster, "must be a loopback address", host="0.0.0.0")
+            self.expect_refusal(cluster, "requires cluster version 3")
+
+    def test_the_documented_user_works_over_tls_and_clients_do_not_inherit_it(self):
+        authority = Authority(self.enterContext(tempfile.TemporaryDirectory()))
+        pair = authority.issue("app")
+        rule = re.search(r"^ACL SETUSER app .*", pathlib.Path(ROOT, "docs/operating/security.md").read_text(), re.MULTILINE)[0]
+        with Cluster(1, authority.server_flags(pair), password="PASSWORD", tls=authority.context(pair)) as cluster:
+            flags = [*authority.cli_flags(pair), "--user", "app"]
+            self.expect_refusal(cluster, "WRONGPASS", *flags)
+            cluster.call(*rule.split())
+            with Sidecar(cluster, *flags) as proxy, proxy.connect() as client, proxy.connect() as stranger:
+                self.assertRegex(stranger.call("GET", "app:k"), "^NOAUTH")
+                self.assertIn("unauthenticated multibulk length", stranger.call("DEL", *range(20)))
+                self.assertTrue(stranger.closed_within(5 * TIME_FACTOR))
+                self.assertIn(b"standalone", client.call("HELLO", 3, "AUTH", "app", "PASSWORD"))
+                value = os.urandom(3_000_000)
+                self.assertEqual(client.call("SET", "app:k", value), "OK")
+                cluster.call("CLIENT", "KILL", "USER", "app")
+                self.assertTrue(client.call("GETDEL", "app:k") == value)
+                self.assertRegex(client.call("GET", "other"), "^NOPERM")
+
+
+if __name__ == "__main__":
+    main()
