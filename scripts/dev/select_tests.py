@@ -20,7 +20,7 @@ PROGRAM_NAMES = dict(re.findall(r"raftkv_test\((\S+)[^)]*\bPROGRAM (\w+)", (TEST
 PROGRAMS = {
     "integration": ["raftkv-server", "raftkv-server-next", "raftkv-cli", "rdb_tool", "chaos_clock", "chaos_disk", "chaos_proxy"],
     "chaos": ["raftkv-server", "raftkv-cli", "raftkv-check", "chaos_client", "chaos_clock", "chaos_disk", "chaos_proxy", "chaos_redirect", "chaos_router"],
-    "structure": ["raftkv-server"],
+    "structure": ["raftkv-server", "raftkv-cli"],
 }
 # The names that select the tests of modules without a folder in tests/unit.
 TESTED_ELSEWHERE = {"client/backup": "backup", "server/restore": "backup", "storage/archive": "archive", "storage/log": "log_store"}

@@ -330,14 +330,14 @@ def check_registered_tests(root):
             yield f"{path} never runs: add it to {listing}"
 
 
-def check_printed(root, server, what):
-    """The copy in docs/ must be the same as what the server prints."""
+def check_printed(root, command, what):
+    """The copy in docs/ must be the same as what the command prints."""
     flag, document = f"--print_{what}_md", f"docs/reference/{what}.md"
-    printed = subprocess.run([server, flag], capture_output=True, text=True, timeout=60)
+    printed = subprocess.run([*command, flag], capture_output=True, text=True, timeout=60)
     if printed.returncode != 0:
-        yield f"{server} {flag} ended with {printed.returncode}: {printed.stderr.strip()}"
+        yield f"{' '.join(command)} {flag} ended with {printed.returncode}: {printed.stderr.strip()}"
     elif printed.stdout != read_document(root, document):
-        yield f"{document} is out of date: raftkv-server {flag} > {document}"
+        yield f"{document} is out of date: {' '.join(command)} {flag} > {document}"
 
 
 def problems(root, server=None, optimized=False):
@@ -357,7 +357,8 @@ def problems(root, server=None, optimized=False):
     yield from check_docs.problems(root)
     if server:
         for what in ("commands", "metrics", "settings"):
-            yield from check_printed(root, server, what)
+            yield from check_printed(root, [server], what)
+        yield from check_printed(root, [sys.executable, os.path.join(root, "packaging/manuals.py"), os.path.dirname(server)], "cli")
     if optimized:
         yield from check_walk(server)
 

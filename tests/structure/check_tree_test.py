@@ -1,5 +1,6 @@
 """Tests that the checks of the source tree find errors."""
 
+import hashlib
 import os
 import tempfile
 import unittest
@@ -226,12 +227,22 @@ class Tree(unittest.TestCase):
         server = os.path.join(self.root, "fake-server")
         self.write("fake-server", "#!/bin/sh\necho $1\n")
         os.chmod(server, 0o755)
+        self.write("packaging/manuals.py", "print('cli')\n")
+        self.write("docs/reference/cli.md", "cli\n")
         self.write("docs/reference/commands.md", "--print_commands_md\n")
         self.write("docs/reference/metrics.md", "--print_metrics_md\n")
         self.write("docs/reference/settings.md", "--print_settings_md\n")
         self.assertEqual(list(check_tree.problems(self.root, server)), [])
-        self.write("docs/reference/commands.md", "# Commands\nGET\n")
-        self.assertEqual(len(list(check_tree.problems(self.root, server))), 1)
+        for count, page in enumerate(("cli", "commands", "metrics", "settings"), 1):
+            self.write(f"docs/reference/{page}.md", "old\n")
+            self.assertEqual(len(list(check_tree.problems(self.root, server))), count)
+
+    def test_a_diagram_that_is_out_of_date_is_found(self):
+        self.write("docs/a.dot", "old")
+        self.write("docs/a.svg", hashlib.sha256(b"old").hexdigest())
+        self.assertEqual(self.found(), [])
+        self.write("docs/a.dot", "new")
+        self.assertEqual(self.found(), ["docs/a.svg is out of date: run scripts/dev/diagrams.sh"])
 
 
 if __name__ == "__main__":
