@@ -19,8 +19,9 @@ render() {
     dot -Tsvg -{G,N,E}fontname=Helvetica -{G,N,E}fontsize=10 -{G,N}color='#5878b0' -Gpad=0.15 -Granksep=0.35 \
       -Nshape=box -Nstyle=filled -Nfillcolor='#e8f0fe' -Nmargin=0.15,0.07 -Earrowsize=0.7 "$1"
   else
-    # Mscgen draws black on a transparent background, which is unreadable on a dark page.
-    mscgen -T svg -o - "$1" | sed 's|text-rendering="geometricPrecision">|&<rect width="100%" height="100%" fill="white"/>|'
+    # Mscgen draws black on a transparent background, which is unreadable on a dark page. Its labels touch the arrows.
+    mscgen -T svg -o - "$1" |
+      sed -e 's|<text |&dy="-2" |' -e 's|text-rendering="geometricPrecision">|&<rect width="100%" height="100%" fill="white"/>|'
   fi
 }
 
