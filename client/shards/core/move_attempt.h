@@ -1,4 +1,4 @@
-// One attempt to move slots: steps 1 to 6 of "A migration from S to T" in docs/internals/shards.md.
+// One attempt to move slots: steps 1 to 6 of "A slot move from S to T" in docs/internals/shards.md.
 // A state machine as in mover_step.h.
 #pragma once
 
