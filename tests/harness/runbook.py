@@ -1,5 +1,6 @@
 """An operator who recovers a sharded cluster, and deviates from the manual only as the tools advise."""
 
+import copy
 import json
 import os
 import re
@@ -39,7 +40,7 @@ class RunbookTestCase(unittest.TestCase):
             if self.firewall:
                 self.firewall.protect(group)
 
-        self.sharded = self.enterContext(ShardedCluster(shards, nodes, ["--maxmemory=256MiB", *flags], prepare))
+        self.sharded = self.enterContext(ShardedCluster(shards, nodes, ["--maxmemory=256MiB", *flags], prepare, spare=1))
         self.shards = self.sharded.shards
         self.seed = 1  # the shard that raftkv-cli connects to
 
@@ -155,9 +156,26 @@ class RunbookTestCase(unittest.TestCase):
         self.stop(number)
         # The new member list takes this address, which must not be the one behind the firewall.
         arguments = [*survivor.arguments(), f"--peer_listen={survivor.host}:{survivor.peer_port}"]
-        subprocess.run([*arguments, "--force_new_cluster", "--yes_i_accept_data_loss"], check=True, capture_output=True)
+        report = subprocess.run([*arguments, "--force_new_cluster", "--yes_i_accept_data_loss"], check=True, capture_output=True, text=True)
+        shard.known_shard_id = re.search(r"new shard ID +(\w+)", report.stdout)[1]
         shard.nodes = [survivor]
         shard.start()
+
+    def force_a_learner(self, number):
+        """Adds a learner, and makes it a Raft group of its own. The voters keep running."""
+        old = self.shards[number]
+        node = old.new_node(9)
+        self.addCleanup(node.kill)
+        if self.firewall:
+            self.firewall.numbers[node] = number
+        self.eventually(node.answers, "the learner runs")
+        self.assertEqual(old.call("RAFT.MEMBERS", "ADD", 9, f"{node.host}:{node.port}", f"{node.host}:{node.peer_port}", "NOPROMOTE"), "OK")
+        old.wait_caught_up(node)
+        old.nodes.remove(node)
+        self.shards[number] = node.cluster = copy.copy(old)
+        node.cluster.nodes = [node]
+        self.groups.append(node.cluster)
+        self.force(number, node)
 
     def copy_disks(self, number):
         self.stop(number)
@@ -243,6 +261,11 @@ class RunbookTestCase(unittest.TestCase):
             self.start_afresh(int(found[1]), f"--max_cluster_version={found[2]}")
         elif found := re.search(r"--shard (\d+) (--slots \S+).*--set_data_aside", text):
             self.start_afresh(int(found[1]), self.restore(*found.groups()))
+        elif "upgrade finish --nodes ADDRESS" in text:
+            for number in numbers:
+                self.must(f"upgrade finish --nodes {self.sharded.address_of(number)}")
+        elif "Name the old cluster with --predecessor" in text:
+            flags.append(f"--predecessor {self.groups[0].node_list}")
         elif "is in import mode; run" in text:
             self.finish_migration()
         elif "--force" in text and "--force" not in flags:

@@ -143,8 +143,9 @@ class Template(unittest.TestCase):
 
     def test_each_shard_has_its_own_objects_and_more_shards_restart_no_node(self):
         before, objects = render(EVERYTHING), render(EVERYTHING | {"shards": 3})
-        for kind in ("StatefulSet", "ConfigMap", "PodDisruptionBudget"):
+        for kind in ("StatefulSet", "PodDisruptionBudget"):
             self.assertEqual(objects[kind, "raftkv"], before[kind, "raftkv"])
+        self.assertEqual(cluster_file(objects), cluster_file(before) | {"SHARDS": "3"})
         self.assertNotIn("join", pods(before))
         self.assertIn("join", pods(objects))
         names = ["raftkv", "raftkv-s2", "raftkv-s3"]
@@ -195,6 +196,27 @@ class Template(unittest.TestCase):
                 return "--force_new_cluster" in done.stdout
 
             self.assertEqual([forces_at_start(code) for code in (137, 137, 0, 0)], [True, True, True, False])
+
+    def test_only_a_volume_that_started_empty_among_several_shards_waits_to_join(self):
+        functions = (CHART / "files/run.sh").read_text().partition("\numask ")[0]
+        with tempfile.TemporaryDirectory() as home:
+            def waits(shards):
+                script = functions.replace("/data/raftkv", f"{home}/raftkv") + f"\nSHARDS={shards}; waits_to_join"
+                return subprocess.run(["sh", "-c", script]).returncode == 0
+
+            self.assertEqual([waits(1), waits(2)], [False, True])
+            Path(home, "raftkv").mkdir()
+            Path(home, "raftkv/IDENTITY").write_text(f"shard_id {'0' * 40}\n")
+            self.assertEqual([waits(2), waits(1), waits(2)], [True, False, False])
+
+    def test_the_join_job_supersedes_only_on_request_and_after_a_restore(self):
+        for supersede, info, expected in ((True, "detached", "--supersede raftkv"), (False, "detached", "raftkv"), (True, "waiting", "raftkv"),
+                                          (False, "waiting\ndb0:keys=1", r"\S+\nshards add raftkv-s2")):
+            (container,) = pods(render({"shards": 2, "recovery.supersede": supersede}))["join"]["containers"]
+            stubs = f'leader() {{ echo "$NAME-0"; }}; info_of() {{ echo "raft_shard_phase:{info}"; }}\n'
+            script = (CHART / "files/common.sh").read_text() + stubs + (CHART / "files/join.sh").read_text().replace("raftkv-cli", "echo")
+            environment = os.environ | {each["name"]: each.get("value", "") for each in container["env"]}
+            self.assertRegex(subprocess.check_output(["sh", "-c", script], env=environment, text=True, timeout=60), "^shards create " + expected)
 
     def test_the_longest_release_name_fits_all_objects(self):
         for kind, name in render(EVERYTHING | {"bootstrap": in_hours(1), "restore.claim": "old", "shards": 10}, "r" * 53):

@@ -32,6 +32,8 @@ recovery:
   oldCluster: ""
   # After losing quorum: the surviving pod whose data is used to create the new cluster, such as raftkv-2.
   survivor: ""
+  # When all shards are recovered: makes any running shard of the old cluster stop serving. Never set this in a restore drill.
+  supersede: false
 
 # Any setting from docs/reference/settings.md, such as `read_mode: lease`. Changes trigger a rolling restart.
 # Cluster-wide settings, such as `maxmemory-policy: allkeys-lru`, are initial values if there are several nodes.

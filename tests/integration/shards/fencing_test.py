@@ -36,7 +36,12 @@ class Conflicts(RunbookTestCase):
         self.copy_disks(2)
         self.write(b"first")
         self.assertEqual(self.shards[1].call("ACL", "SETUSER", "later"), "OK")  # so shard 1 has heard shard 2 since
+        self.shards[1].nodes[0].pause()
         self.swap_disks(2)
+        for _ in range(5):  # elections of the copy
+            self.stop(2)
+            self.shards[2].start()
+        self.shards[1].nodes[0].resume()
         self.await_detached(self.shards[2])
         self.eventually(lambda: "has suspended itself" in self.shards[2].nodes[0].log_tail(), "the log has the reason")
         for command in ("doctor", "shards", "backup --to archive"):
@@ -59,12 +64,51 @@ class Conflicts(RunbookTestCase):
             self.must("shards remove 2")
         self.assertEqual(shard_state(self.shards[1])["phase"], "single")
 
-    def test_a_backup_that_predates_sharding_cannot_supersede(self):
+    def test_a_backup_that_predates_sharding_supersedes_the_cluster_that_the_operator_names(self):
         self.start(1)
+        self.write(b"first")
         self.must("backup --to archive")
         self.sharded.add(2)
-        self.sharded.start_shard(1, [self.restore(1)])
-        self.refused(f"shards create --supersede {self.sharded.address_of(1)}", "--predecessor")
+        self.must("shards rebalance")
+        del self.shards[2]
+        self.sharded.start_shard(1, [self.restore(1), "--wait_to_join"])
+        self.change("create --supersede", 1)
+        self.assert_recovered()
+
+    def test_a_second_restore_supersedes_the_first_one_which_returns_after_a_restart(self):
+        self.start(2)
+        self.write(b"first")
+        self.back_up()
+        files = {number: self.restore(number) for number in self.shards}
+        for flag in ("", "--predecessor old.rdb"):
+            if flag:
+                self.must("backup --to later")
+                self.must("restore later --shard 1 --out old.rdb")
+            old = list(self.shards.values())
+            for number, file in files.items():
+                self.stop(number)
+                self.sharded.start_shard(number, [file])
+            self.change(f"create --supersede {flag}", 1, 2)
+        for number, shard in self.shards.items():
+            self.stop(number)
+            shard.start()
+        for group in (*old, self.groups[0]):
+            self.await_detached(group.start())
+        self.assert_recovered()
+
+    def test_a_copy_can_forget_its_predecessor_and_supersede_it_later(self):
+        self.start(2)
+        self.write(b"first")
+        self.back_up()
+        for number in (1, 2):
+            self.sharded.start_shard(number, [self.restore(number)])
+        self.change("create", 1, 2)
+        self.eventually(lambda: self.cli("shards")[0] == 1, "the conflict is reported")
+        self.change("create --forget_predecessors", 1, 2)
+        self.eventually(lambda: self.cli("shards")[0] == 0, "the conflict ends")
+        self.assertEqual(self.most_grants(), 2)
+        self.change("create --supersede", 1, 2)
+        self.assert_recovered()
 
     def test_an_empty_shard_1_that_waits_to_join_takes_no_write(self):
         self.start(2, flags=["--wait_to_join"])
@@ -88,6 +132,31 @@ class DryRuns(RunbookTestCase):
         self.stop(1)
         self.seed = 2
         self.refused(move, "shard 1")
+
+    def test_adding_a_shard_needs_only_shard_1(self):
+        self.start(2)
+        self.stop(2)
+        self.assertIn("Warning: shard 2", self.must(f"shards add {self.sharded.start_shard(3).node_list}"))
+
+    def test_a_replacement_that_lacks_a_rule_with_a_hash_tag_is_refused(self):
+        self.start(2)
+        self.write(b"first")
+        self.back_up()
+        without_rule = self.restore(2)
+        self.must("changes create {a}changes --prefix={a}")
+        self.eventually(lambda: "\nrules " in shard_state(self.shards[1])["record"], "shard 1 has the checksum")
+        self.back_up()
+        self.start_afresh(2, without_rule)
+        replace = f"shards replace {self.sharded.address_of(2)} --yes_i_accept_data_loss"
+        self.refused(replace, "change stream rules of shard 2 differ")
+        self.start_afresh(2, self.restore(2))
+        self.must(replace)
+
+    def test_a_replacement_with_a_higher_cluster_version_is_refused(self):
+        self.start(2, flags=["--max_cluster_version=2"])
+        self.shards[2].flags.remove("--max_cluster_version=2")
+        self.start_afresh(2)
+        self.refused(f"shards replace {self.sharded.address_of(2)} --yes_i_accept_data_loss", "max_cluster_version = 2")
 
     def test_a_backup_is_not_taken_for_a_client_that_uses_dbsize(self):
         self.start(1)
@@ -139,6 +208,18 @@ class Advice(RunbookTestCase):
         self.assertEqual([key for key, value in self.expected.items() if value is None], keys_in("10922-16383"))
         self.assertIn("slots 10922 16383 3", shard_state(self.shards[1])["record"])
         self.assert_recovered()
+
+    def test_the_data_of_a_removed_shard_is_kept_until_a_backup_has_its_keys(self):
+        self.start(2)
+        self.write(b"first")
+        self.must("shards remove 2")
+        self.eventually(lambda: "until 'raftkv-cli backup verify'" in str(status(self.shards[2].nodes[0])["findings"]), "the advice")
+        self.stop(2)
+        del self.shards[2]
+        self.must("backup --to archive")
+        self.must("backup verify archive")
+        self.start_afresh(1, self.restore(1))
+        self.assertEqual(self.read(), self.expected)
 
     def test_a_reader_notices_that_its_stream_was_lost(self):
         self.start(2)

@@ -1,11 +1,10 @@
-"""raftkv-recover on a machine with two shards. A stand-in for systemctl prints its arguments."""
+"""raftkv-recover on a machine with two shards."""
 
 import json
-import os
-import subprocess
 from pathlib import Path
 
-from tests.harness.cluster import BUILD_DIR, ROOT, main
+from tests.harness.cluster import main
+from tests.harness.recover import run_recover
 from tests.integration.shards.files_test import FilesTestCase, contents
 
 
@@ -13,20 +12,9 @@ class Recover(FilesTestCase):
     def setUp(self):
         super().setUp()
         self.start(2)
-        for name, script in (("systemctl", 'echo "systemctl $*."'), ("runuser", 'shift 3; exec "$@"')):
-            Path(self.folder, name).write_text(f"#!/bin/sh\n{script}\n")
-            Path(self.folder, name).chmod(0o755)
-        self.write_settings()
-
-    def write_settings(self):
-        for number in self.shards:
-            name = "raftkv.conf" if number == 1 else f"shard-{number}.conf"
-            settings = dict(flag[2:].split("=", 1) for flag in self.shards[number].nodes[0].arguments()[1:])
-            Path(self.folder, name).write_text("".join(f"{key} = {value}\n" for key, value in settings.items()))
 
     def recover(self, code, *args):
-        environment = {**os.environ, "PATH": f"{self.folder}:{BUILD_DIR}:{os.environ['PATH']}", "RAFTKV_CONFIG": f"{self.folder}/raftkv.conf"}
-        done = subprocess.run([f"{ROOT}/packaging/raftkv-recover", *args], env=environment, capture_output=True, text=True)
+        done = run_recover(self.folder, self.shards, *args)
         self.assertEqual(done.returncode, code, done)
         return done.stdout + done.stderr
 
@@ -64,7 +52,6 @@ class Recover(FilesTestCase):
     def test_a_shard_that_is_newer_than_the_backup_is_disabled_and_keeps_its_data(self):
         self.cli("backup", "--to", self.archive)
         newer = self.sharded.add(3).nodes[0]
-        self.write_settings()
         for node in self.sharded.nodes:
             node.kill()
         restore = ("restore", "--from", self.archive, "--shard=all")

@@ -4,10 +4,12 @@ be lost, and "All is well" must be true. To run one pair: Search.test_restore_on
 import functools
 import itertools
 import json
+import re
 
 from tests.chaos.migration import Source
 from tests.harness.cluster import main, newest_cluster_version
 from tests.harness.firewall import Firewall
+from tests.harness.recover import run_recover
 from tests.harness.runbook import ADMIN, KEYS, RunbookTestCase
 from tests.harness.shards import ShardedCluster
 
@@ -75,6 +77,28 @@ def grow(test):
     test.sharded.start_shard(5)
     test.change("add", 5)
     test.change("rebalance --patience_s=10")
+
+
+def roll_back_with_the_script(test):
+    for number in test.shards:
+        test.stop(number)
+    restore = functools.partial(run_recover, test.folder, test.shards, "restore", "--from", f"{test.folder}/archive", "--shard=all")
+    done = restore()
+    if "different clusters" in done.stderr:
+        done = restore("--cluster_id", test.cluster_id)
+    test.assertEqual(done.returncode, 0, done)
+    for number in re.findall(r"systemctl disable --now raftkv@(\d+)", done.stdout):
+        del test.shards[int(number)]
+    for shard in test.shards.values():
+        shard.start()
+    test.change(re.search("'raftkv-cli shards (create.*?)'", done.stderr)[1], *test.shards)
+    test.assertEqual(test.expected, test.backed_up)
+
+
+def fail_over_to_a_standby(test):
+    for number in test.shards:
+        test.force_a_learner(number)
+    test.change("create --supersede", *test.shards)
 
 
 # --- the circumstances. Each calls begin(), which starts the cluster, and age(), which backs it up and then writes again.
@@ -157,7 +181,7 @@ def a_change_stream(test, begin):
 
 
 PROCEDURES = (restore_one, restore_the_first, force_one, start_one_empty, undo_a_replacement, roll_back_in_place, restore_elsewhere,
-              force_all, grow)
+              force_all, grow, roll_back_with_the_script, fail_over_to_a_standby)
 CIRCUMSTANCES = (a_move, a_rotated_password, a_reverted_shard, a_change_stream, an_unfinished_upgrade, an_added_shard,
                  another_cluster_in_the_archive, an_unfinished_migration, a_blocked_link)
 
@@ -175,14 +199,14 @@ class Search(RunbookTestCase):
         if circumstance is a_change_stream:
             before = self.count_events()
             self.write(b"reported")
-            streams = 1 if procedure in (roll_back_in_place, restore_elsewhere) else 2
+            streams = 1 if procedure in (roll_back_in_place, restore_elsewhere, roll_back_with_the_script) else 2
             self.assertEqual(self.count_events() - before, streams * len(KEYS))
 
     def count_events(self):
         return sum(stream["events"] for stream in json.loads(self.must("changes list --json"))["streams"])
 
 
-# Each procedure and each circumstance runs once with three nodes per shard.
+# Each circumstance runs once with three nodes per shard, each time with another procedure.
 for pair in itertools.product(PROCEDURES, CIRCUMSTANCES):
     size = 3 if pair in zip(PROCEDURES, CIRCUMSTANCES) else 1
     setattr(Search, f"test_{pair[0].__name__}_with_{pair[1].__name__}", functools.partialmethod(Search.check_pair, *pair, size))

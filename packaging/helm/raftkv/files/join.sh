@@ -2,9 +2,10 @@
 # The join job: joins the shards into one cluster, and moves keys to the shards that have none.
 
 # Sets lists of the leaders' addresses: $all, $new (to be added), and $recovered (from recovery.survivor).
-# Sets $founds if all are empty or restored. Fails unless each shard answers.
+# Sets $founds if all are empty or restored, and $unsharded if shard 1 has keys but waits for its first join.
+# Fails unless each shard answers.
 survey() {
-  all='' new='' recovered='' founds=''
+  all='' new='' recovered='' founds='' unsharded='' flags=''
   for shard in $(seq "$SHARDS"); do
     use_shard "$shard"
     if ! pod="$(leader)" || ! info="$(info_of "$pod")"; then
@@ -14,9 +15,13 @@ survey() {
     address="$pod.$PODS_DOMAIN:7001"
     all="$all $address"
     case "$shard $(echo "$info" | sed -n 's/^raft_shard_phase://p')" in
-      "1 " | "1 waiting") echo "$info" | grep -q ^db || founds=yes ;;
-      *" serving") export RAFTKV_NODES="$address" ;;
-      *" detached") if has_survivor; then recovered="$recovered $address"; else founds=yes; fi ;;
+      "1 ") echo "$info" | grep -q ^db || founds=yes ;;
+      "1 waiting") if echo "$info" | grep -q ^db; then unsharded="$address"; else founds=yes; fi ;;
+      *" serving") export RAFTKV_NODES="$address" && unsharded='' ;;
+      *" detached")
+        if has_survivor; then recovered="$recovered $address"; else founds=yes; fi
+        [ "$SUPERSEDE" != true ] || flags=--supersede
+        ;;
       *) new="$new $address" ;;
     esac
   done
@@ -34,7 +39,9 @@ has_survivor() {
 join_shards() {
   survey || return
   if [ -n "$founds" ]; then
-    raftkv-cli shards create $all || return
+    raftkv-cli shards create $flags $all || return
+  elif [ -n "$unsharded" ]; then
+    raftkv-cli shards create "$unsharded" || return
   elif [ -n "$recovered" ]; then
     raftkv-cli shards replace $recovered --yes_i_accept_data_loss || return
   fi

@@ -28,12 +28,21 @@ has_old_cluster() {
   in_list "$(stored_cluster)" "$OLD_CLUSTER" || in_list "$(cat "$leaving" 2>/dev/null)" "$OLD_CLUSTER"
 }
 
+# An empty shard 1 must not serve all slots. But the nodes of a running cluster must keep serving when shards are added,
+# so only a volume that has started empty in a sharded release waits.
+waits_to_join() {
+  [ "${SHARDS:-1}" != 1 ] || { rm -f "$data.sharded"; return 1; }
+  [ -n "$(stored_cluster)" ] || : >"$data.sharded"
+  [ -e "$data.sharded" ]
+}
+
 # Becomes the server. It must be the last command of a subshell.
 exec_server() {
   # A socket for IPv6 takes IPv4, too.
   case "$POD_IPS" in *:*) any='[::]' ;; *) any=0.0.0.0 ;; esac
   priority="$(echo "$LEADER_PRIORITIES " | cut -d ' ' -f "$((${POD_NAME##*-} + 1))")"
   [ ! -e "$dump" ] || BOOTSTRAP="$dump"
+  ! waits_to_join || set -- --wait_to_join "$@"
   exec raftkv-server --config=/etc/raftkv/raftkv.conf --node_name="$POD_NAME" --announce="$POD_NAME.$PODS_DOMAIN" \
     --listen="$any:7001" --peer_listen="$any:17001" --http_listen="$any:8001" --standalone_listen="$any:6379" \
     --sentinel_listen="$any:26379" --peers="$PEERS" --bootstrap="$BOOTSTRAP" ${priority:+"--leader_priority=$priority"} "$@"

@@ -10,6 +10,7 @@ metadata:
 data:
   cluster.env: |
     REPLICAS={{ .Values.replicas }}
+    SHARDS={{ .Values.shards }}
     PEERS={{ include "raftkv.addresses" (list . $shard 17001) }}
     BOOTSTRAP={{ include "raftkv.shardFoundingEnd" (list . $shard) }}
     RESTORE={{ include "raftkv.restoreId" . }}
