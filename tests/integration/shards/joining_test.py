@@ -263,8 +263,12 @@ class AfterALoss(JoiningTestCase):
 
     def test_restored_shards_whose_slots_overlap_are_not_joined(self):
         """Two histories of shard 1 have handed the same slots to different shards."""
-        for number in self.shards:
-            self.back_up(number)
+        # The copies are of one moment, so that neither shows the other to be outdated.
+        for shard in self.shards.values():
+            shard.kill_all()
+        for shard in self.shards.values():
+            shutil.copytree(shard.nodes[0].data_dir, shard.nodes[0].data_dir + ".old")
+            shard.start()
         self.sharded.change("move", "0-99", "--to", 2)
         for shard in self.shards.values():
             shard.kill_all()
