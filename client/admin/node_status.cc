@@ -210,10 +210,10 @@ std::optional<Finding> ClusterStatus::mixed() const {
                       one.address.to_string(), other.address.to_string()),
           "Check --nodes. If a new node was started with --join and the wrong --shard_id, set "
           "its data aside (--set_data_aside) and restart it with the correct shard ID. Otherwise, "
-          "the nodes have "
-          "bootstrapped separate clusters, which cannot be merged by changing --cluster. Choose "
-          "one cluster to keep. Stop the other nodes, restart them with --join and empty data "
-          "directories, and run 'raftkv-cli members add'. To preserve their keys, run 'raftkv-cli "
+          "the nodes have bootstrapped separate clusters, which cannot be merged by changing "
+          "--cluster. Choose one cluster to keep. Stop the other nodes, restart them with --join "
+          "and empty data directories, and run 'raftkv-cli members add'. "
+          "To preserve their keys, run 'raftkv-cli "
           "export' beforehand and 'raftkv-cli import' afterwards."};
     }
   }

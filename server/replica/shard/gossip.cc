@@ -105,6 +105,8 @@ void Gossip::on_topology(const ShardPeers::Received& received, std::string_view 
   if (!shard_.topology().is_live(number)) return;
   disputed_until_us_ = 0;
   contact.shared_version = shared_version;
+  // A reelected leader has heard no shard yet, and needs an answer for its revert check.
+  contact.due |= heard_shards == 0 && contact.heard_shards != 0;
   contact.heard_shards = heard_shards;
   if ((heard_shards >> shard_.number() & 1) != 0) contact.hears_us = contact.heard_us;
   contact.owned = theirs->slots.slots_of(number);

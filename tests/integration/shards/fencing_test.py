@@ -4,7 +4,7 @@ from tests.harness.background_cli import BackgroundCli
 from tests.harness.cluster import main
 from tests.harness.firewall import Firewall
 from tests.harness.runbook import RunbookTestCase, keys_in
-from tests.harness.shards import shard_state
+from tests.harness.shards import ShardedCluster, shard_state
 from tests.integration.shards.monitoring_test import fetch, status
 
 
@@ -30,6 +30,17 @@ class Conflicts(RunbookTestCase):
             self.stop(number)
         self.shards.update(production)
         self.assert_recovered()
+
+    def test_a_drill_with_its_own_secret_does_not_disturb_production(self):
+        self.start(2)
+        self.write(b"first")
+        self.back_up()
+        with ShardedCluster(0, nodes=1) as drill:
+            for number in self.shards:
+                drill.start_shard(number, [self.restore(number)])
+            drill.create()
+            self.eventually(lambda: "could not connect" in drill.nodes[0].log_tail(), "the drill has called production")
+            self.assert_recovered()
 
     def test_a_shard_that_lost_only_writes_stops_and_serves_again_with_its_current_disks(self):
         self.start(2)
@@ -132,6 +143,15 @@ class DryRuns(RunbookTestCase):
         self.stop(1)
         self.seed = 2
         self.refused(move, "shard 1")
+
+    def test_an_abort_does_not_need_the_links_of_other_shards(self):
+        self.firewall = Firewall(self)
+        self.start(3)
+        epoch = self.shards[1].call("RAFT.SHARD", "FENCE", 0)
+        self.eventually(lambda: self.shards[2].call("RAFT.SHARD", "IMPORT", "mover", 0, epoch) == "OK", "shard 2 imports")
+        self.firewall.block((1, 3))
+        self.refused("shards abort", "shard 3")  # which cannot be told of the result
+        self.assertEqual(self.sharded.listing()[2]["importing"], "")
 
     def test_adding_a_shard_needs_only_shard_1(self):
         self.start(2)

@@ -168,12 +168,13 @@ TEST_F(Fencing, ARestoredClusterAndItsPredecessorBothReportTheConflict) {
 }
 
 TEST_F(Fencing, TwoRestoresOfOneBackupReportEachOtherAndBothServe) {
+  for (Shard* shard : shards) stop(*shard);
   Shard& first = restore_cluster("first", "lost", true);
   Shard& second = restore_cluster("second", "lost", true);
   EXPECT_THAT(conflict(first), HasSubstr("cluster second"));
   EXPECT_THAT(conflict(second), HasSubstr("cluster first"));
   EXPECT_TRUE(first.serves_b() && second.serves_b());
-  EXPECT_EQ(conflict(t), "");
+  EXPECT_EQ(conflict(restore_cluster("unrelated", "other", true)), "");
 }
 
 TEST_F(Fencing, APredecessorThatReturnsMuchLaterIsReported) {
