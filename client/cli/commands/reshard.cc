@@ -79,6 +79,8 @@ class ReshardCommand : public CliCommand {
   bool dry_run_ = false;
 
  private:
+  virtual bool settles_before_finish() const { return true; }
+
   Result<std::string> reshard(ClusterAdmin& cluster, Reporter& reporter, bool json) {
     Resharder resharder(cluster, options_, reporter);
     RAFTKV_TRY(cluster.check_given_nodes());
@@ -101,7 +103,8 @@ class ReshardCommand : public CliCommand {
       }
       if (!json) reporter.result(line);
     }
-    if (auto settled = dry_run_ ? Result<>() : resharder.settle(); !settled)
+    if (auto settled = dry_run_ || !settles_before_finish() ? Result<>() : resharder.settle();
+        !settled)
       return std::unexpected((slots != 0 ? "the slots have moved, but " : "") +
                              settled.error().text);
     auto last_line = RAFTKV_TRY(finish(resharder, slots));
@@ -235,6 +238,9 @@ class ShardsAbortCommand : public ReshardCommand {
     return fmt::format("The move of slots {} {}; the slots stay on their source shard.",
                        slots_text(*slots), dry_run_ ? "would be aborted" : "was aborted");
   }
+
+  // Settling needs every shard, and an unrelated one must not prevent the abort.
+  bool settles_before_finish() const override { return false; }
 
   SlotSet importing_;
   Result<> unasked_;
