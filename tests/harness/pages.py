@@ -6,11 +6,15 @@ from pathlib import Path
 from tests.harness.cluster import ROOT
 
 
+def section_of(page, heading):
+    """The text from a heading to the next one."""
+    text = Path(ROOT, "docs/operating", page).read_text(encoding="utf-8")
+    return re.search(rf"^#+ {re.escape(heading)}\n((?:```.*?^```|[^\n]*\n)*?)(?=^#+ |\Z)", text, re.MULTILINE | re.DOTALL)[1]
+
+
 def blocks_of(page, heading):
     """The blocks of code below a heading. Callers unpack them, so a new block can't go untested."""
-    text = Path(ROOT, "docs/operating", page).read_text(encoding="utf-8")
-    section = re.search(rf"^#+ {re.escape(heading)}\n((?:```.*?^```|[^\n]*\n)*?)(?=^#+ |\Z)", text, re.MULTILINE | re.DOTALL)[1]
-    return re.findall(r"^```(?:python)?\n(.*?)^```", section, re.MULTILINE | re.DOTALL)
+    return re.findall(r"^```(?:python|js|ruby)?\n(.*?)^```", section_of(page, heading), re.MULTILINE | re.DOTALL)
 
 
 def commands_in(session):

@@ -211,6 +211,12 @@ class Lock(Recipe):
 class LockByScript(Lock):
     SCRIPT = "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end return 0"
 
+    def acquire(self, client, token):
+        """As in docs/using/recipes.md. The first reply is ignored, as if it had been lost and the library had resent the command."""
+        command = ("SET", "lock", token, "NX", "GET", "EX", 3600)
+        client.insist(*command)
+        return client.insist(*command) in (None, token)
+
     def delete_if_held(self, client, token):
         return client.call("EVAL", self.SCRIPT, 1, "lock", token) == 1
 
