@@ -376,9 +376,14 @@ void ClientConnection::may_resume() {
 
 bool ClientConnection::seek_safe_point(uint64_t waited_ms) {
   if (safe_point_ == SafePoint::kHeld) return true;
-  if (waited_ms < context_.options.safe_point_timeout_ms && !is_at_safe_point(waited_ms)) {
-    safe_point_ = SafePoint::kSeeking;
-    return false;
+  if (!is_at_safe_point(waited_ms)) {
+    if (waited_ms < context_.options.safe_point_timeout_ms) {
+      safe_point_ = SafePoint::kSeeking;
+      return false;
+    }
+    LOG_EVERY_T(WARNING, 1) << "client " << name_in_log(state())
+                            << " did not finish its transaction or pipeline within "
+                               "--safe_point_timeout_ms; it may lose or repeat updates";
   }
   release();
   return true;

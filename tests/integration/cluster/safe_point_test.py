@@ -42,6 +42,7 @@ class PlannedWork(SafePointCase):
             self.assertEqual(client.call("WATCH", "key"), "OK")
             self.assertEqual(work(), outcome)
             self.assertTrue(client.closed_within(10))
+        until(lambda: "did not finish its transaction" in self.leader.log_tail(100), 10, "the leader logs a warning")
 
     def test_a_failed_transfer_releases_the_clients(self):
         self.start()
