@@ -14,6 +14,8 @@ WINDOW_BYTES_MIN = 40 * MIB
 TOLERANCES = {"heap MiB": 3, "resident MiB": 12, "disk MiB": 16, "archive MiB": 48, "files": 6, "descriptors": 3, "threads": 1}
 # A failover or a stall can cause all of these.
 EXPECTED_OUTCOMES = {"ok", "no effect", "disconnected", "UNKNOWN", "UNBLOCKED", "BUSY", *DEFINITE}
+# A stall can let a key expire or a blocking command time out, but only rarely.
+WRONG_REPLY_SHARE_MAX = 0.01
 EXIT_CODES = {"PASS": 0, "FAIL": 1, "INCONCLUSIVE": 3}
 
 
@@ -39,8 +41,11 @@ def keeps_growing(series, tolerance):
 
 def rose_late(series, tolerance):
     """Only a longer run can tell a late step from the beginning of a leak."""
-    troughs, _ = envelopes(series)
-    return troughs[-1] - max(troughs[:-2]) > tolerance
+    troughs, peaks = envelopes(series)
+    last_window = windows_of(series)[-1]
+    final_trough = min(last_window[-len(last_window) // 4 :])
+    peaks_rose_twice = min(peaks[-2] - max(peaks[:-2]), peaks[-1] - peaks[-2]) > tolerance
+    return troughs[-1] - max(troughs[:-2]) > tolerance or final_trough - max(peaks[:-1]) > tolerance or peaks_rose_twice
 
 
 def rounds(window, workload):
@@ -53,6 +58,12 @@ def unexpected_errors(sample):
     for workload, outcomes in sample["outcomes"].items():
         for code in outcomes.keys() - EXPECTED_OUTCOMES:
             yield f"{workload}: {code} in {outcomes[code]} of its rounds"
+
+
+def wrong_replies(sample):
+    for workload, outcomes in sample["outcomes"].items():
+        if (wrong := outcomes.get("no effect", 0)) > WRONG_REPLY_SHARE_MAX * sum(outcomes.values()):
+            yield f"{workload} got a wrong reply in {wrong} of its rounds"
 
 
 def missing_work(windows):
@@ -98,6 +109,7 @@ def judge(records):
         failures += unexpected_errors(samples[-1])
     if all(windows) and rounds(sum(windows, []), "cache")[0] * CACHE_BYTES_PER_ROUND >= WINDOWS * WINDOW_BYTES_MIN:
         failures += missing_work(windows)
+        failures += wrong_replies(samples[-1])
         failures += [f"'{name}' keeps growing" for name in gauges_where(keeps_growing, samples)]
         doubts += [f"'{name}' rose late in the run" for name in gauges_where(rose_late, samples)]
     else:

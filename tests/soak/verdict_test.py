@@ -70,6 +70,21 @@ class Verdict(unittest.TestCase):
             sample["gauges"]["n1 heap MiB"] += i / 30
         self.assertEqual(judge(records)[0], "INCONCLUSIVE")
 
+    def test_a_leak_within_the_last_window_does_not_pass(self):
+        records = healthy_run()
+        for i, sample in enumerate(records[-SAMPLES // 20 : -1]):
+            sample["gauges"]["n1 heap MiB"] += i
+        self.assertEqual(judge(records)[0], "INCONCLUSIVE")
+
+    def test_peaks_that_rise_in_the_last_two_windows_do_not_pass(self):
+        records = healthy_run()
+        for i, sample in enumerate(records[-SAMPLES * 3 // 10 : -1 : 4]):
+            sample["gauges"]["n1 heap MiB"] += i
+        self.assertEqual(judge(records)[0], "INCONCLUSIVE")
+
+    def test_frequent_wrong_replies_fail(self):
+        self.assert_fails("cache got a wrong reply", lambda i: {"outcomes": {"cache": {"ok": 8 * i, "no effect": 7 * (i - SAMPLES // 2)}}})
+
     def test_work_that_stops_fails(self):
         self.assert_fails("'evicted_keys' did not advance", lambda i: {"counters": {"evicted_keys": SAMPLES}})
         self.assert_fails("cache succeeded in only 0 of 0", lambda i: {"outcomes": {"cache": {"ok": 4 * SAMPLES}}})
