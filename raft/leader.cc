@@ -357,8 +357,12 @@ bool Leader::transfer(NodeId target) {
 
 void Leader::add_remote_read(NodeId from, uint64_t number) {
   reads_.add_remote({from, number}, core_.log.last_index());
-  // The follower needs all committed entries to answer the read.
-  if (Progress* peer = find(from)) peer->set_in_write_quorum(true);
+  // The follower needs all committed entries to answer the read. They are sent now, because a
+  // commit may select the write quorum again before send_pending() runs.
+  Progress* const peer = find(from);
+  if (peer == nullptr || !defers_appends(*peer)) return;
+  peer->set_in_write_quorum(true);
+  send_appends(*peer);
 }
 
 bool Leader::lease_valid() const {

@@ -61,6 +61,9 @@ class WriteBatches {
   void propose();
   // Proposes all batches. False if they are held, or the log has no room for some.
   bool propose_all();
+  // Call this while a client is in WAIT. Sends any deferred Appends, and defers none for a second,
+  // because such a client usually waits after each write.
+  void suspend_deferred_appends();
   // When propose() must be called even without input, on the monotonic clock.
   raft::MonotonicUs next_deadline() const { return delay_until_.value_or(UINT64_MAX); }
 
@@ -114,6 +117,7 @@ class WriteBatches {
   size_t unproposed_bytes_ = 0;
   size_t last_sealed_bytes_ = 0;  // of the last batch that was sealed
   std::optional<raft::MonotonicUs> delay_until_;
+  raft::MonotonicUs deferral_suspended_until_us_ = 0;
 };
 
 }  // namespace raftkv::server

@@ -87,6 +87,13 @@ TEST_F(DeferredAppends, AFollowerReadDoesNotWaitForThem) {
   EXPECT_EQ(take_entries(), (Counts{{3, 1}}));
 }
 
+TEST_F(DeferredAppends, AFollowerReadDoesNotWaitIfACommitArrivesWithIt) {
+  propose();
+  host->step({.from = 3, .to = 1, .term = 1, .body = ReadRequest{.number = 1}});
+  acknowledge({2});
+  EXPECT_EQ(take_entries(), (Counts{{3, 1}}));
+}
+
 TEST_F(DeferredAppends, APendingAppendReplacesTheHeartbeatWithTheCommitIndex) {
   host.read();
   const uint64_t round = host.take<Heartbeat>(2).back().round;

@@ -165,6 +165,23 @@ TEST_F(PacedBatch, BecomesOneEntryThatGoesToTheQuorumFirst) {
   EXPECT_EQ(node.replica().consensus().replicas_with(last()), 2U);
 }
 
+TEST_F(PacedBatch, GoesToAllFollowersOnceAClientUsesWait) {
+  commit();
+  commit();
+  EXPECT_EQ(second.take(), "+OK\r\n+OK\r\n+OK\r\n");
+  ASSERT_FALSE(second.send("WAIT 2 0"));
+  node.settle();
+  ASSERT_TRUE(second.may_resume_called());
+  EXPECT_EQ(second.call("WAIT 2 0"), ":2\r\n");
+
+  node.pass_ms(5);
+  write(first);
+  write(second);
+  commit();
+  commit();
+  EXPECT_EQ(node.replica().consensus().replicas_with(in_flight + 3), 2U);
+}
+
 TEST_F(PacedBatch, IsProposedIfTheCommitIsOverdue) {
   const uint64_t wait_us = node.replica().next_deadline() - node.now_monotonic_us();
   ASSERT_LE(wait_us, 2000U);
