@@ -465,7 +465,7 @@ constexpr SettingSpec kSettingSpecs[] = {
                 "waits for the commit of the previous batch, or for clients that have just "
                 "received a reply and usually write again immediately. With dozens of such "
                 "clients, the delay can be up to three times this value. Timer resolution can add "
-                "another millisecond. A single client without pipelining is never delayed. Under a "
+                "another millisecond. Under a "
                 "continuous load, followers that are not needed for the quorum receive up to four "
                 "batches at once. 0: no delay, and all followers receive each batch immediately."},
     {.name = "log_cache_bytes",
