@@ -55,6 +55,8 @@ raftkv_use_profile(raftkv_fake_node test)
 raftkv_test(unit/client LINK raftkv_fake_node)
 raftkv_test(unit/client/cli LINK raftkv_fake_node raftkv_cli)
 raftkv_test(unit/client/shards PROGRAM mover_test ONE_THREAD LINK raftkv_mover)
+raftkv_test(unit/client/proxy PROGRAM sidecar_test ONE_THREAD LINK raftkv_proxy_core raftkv_replica raftkv_memory_stores
+  LONG Sidecar.ACutAtAnyByte*)
 raftkv_test(unit/client/migrate ONE_THREAD LINK raftkv_tools)
 
 raftkv_test(formats ONE_THREAD LINK raftkv_server raftkv_memory_stores)
@@ -88,10 +90,12 @@ raftkv_use_profile(raftkv_sim_shards plain)
 raftkv_unite(raftkv_sim_shards 15)
 raftkv_test(sim/test PROGRAM sim_test LINK raftkv_next_release raftkv_sim_shards
   LONG ClusterSim.NothingIsLost* ClusterSim.TodaysSeeds* ShardSim.Many* ChangeSim.Many*)
+raftkv_module(sim_proxy DIRS sim/proxy LINK raftkv_sim raftkv_proxy_core)
 add_executable(raftkv-sim sim/tool/sim_main.cc)
-target_link_libraries(raftkv-sim PRIVATE raftkv_next_release raftkv_sim_shards)
+target_link_libraries(raftkv-sim PRIVATE raftkv_next_release raftkv_sim_shards raftkv_sim_proxy)
 raftkv_use_profile(raftkv-sim plain)
 set_target_properties(raftkv-sim PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+add_test(NAME sim/proxy COMMAND raftkv-sim --proxy --seeds 40 --jobs 1)
 
 # The archiver and the verifier in a simulated cluster and store.
 raftkv_module(sim_backup DIRS sim/backup EXCLUDE "/test/[^/]*$" LINK raftkv_backup raftkv_restore PROFILE json)

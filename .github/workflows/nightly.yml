@@ -53,6 +53,8 @@ jobs:
             run: scripts/build.sh release raftkv-sim && build/raftkv-sim --seeds 10000 --start "$((GITHUB_RUN_NUMBER * 10000))"
           - name: simulator-liveness
             run: scripts/build.sh release raftkv-sim && build/raftkv-sim --liveness --seeds 5000 --start "$((GITHUB_RUN_NUMBER * 5000))"
+          - name: simulator-proxy
+            run: scripts/build.sh release raftkv-sim && build/raftkv-sim --proxy --seeds 5000 --start "$((GITHUB_RUN_NUMBER * 5000))"
           - name: simulator-shards
             run: scripts/build.sh release raftkv-sim && build/raftkv-sim --shards --seeds 10000 --start "$((GITHUB_RUN_NUMBER * 10000))"
           - name: simulator-changes

@@ -7,6 +7,7 @@
 //   raftkv-sim --shards ...                          several shards, between which slots move
 //   raftkv-sim --changes ...                         with change streams; also with --shards
 //   raftkv-sim --liveness ...                        with a phase of persistent faults
+//   raftkv-sim --proxy ...                           with the clients of a sidecar proxy
 //
 // Exit code 0: all went well; 1: a seed failed; 2: the command line can't be read.
 #include <fmt/format.h>
@@ -27,6 +28,7 @@
 #include <thread>
 #include <vector>
 
+#include "tests/sim/proxy/proxy_world.h"
 #include "tests/sim/shards/shard_world.h"
 #include "tests/sim/sim_totals.h"
 
@@ -42,6 +44,7 @@ struct Request {
   bool shards = false;
   bool changes = false;
   bool liveness = false;
+  bool proxy = false;
 };
 
 std::optional<Request> parse(int argc, char** argv) {
@@ -49,7 +52,8 @@ std::optional<Request> parse(int argc, char** argv) {
   const std::map<std::string_view, bool*> switches = {{"--verbose", &request.verbose},
                                                       {"--shards", &request.shards},
                                                       {"--changes", &request.changes},
-                                                      {"--liveness", &request.liveness}};
+                                                      {"--liveness", &request.liveness},
+                                                      {"--proxy", &request.proxy}};
   for (int i = 1; i < argc; ++i) {
     const std::string_view flag = argv[i];
     if (switches.contains(flag)) {
@@ -76,7 +80,8 @@ std::optional<Request> parse(int argc, char** argv) {
       return std::nullopt;
     }
   }
-  if (request.liveness && (request.shards || request.changes)) return std::nullopt;
+  if (request.liveness + request.proxy + (request.shards || request.changes) > 1)
+    return std::nullopt;
   return request;
 }
 
@@ -125,6 +130,7 @@ class Runners {
     const pid_t child = fork();
     if (child == 0 && request.shards)
       run_seed<ShardWorld, ShardProfile>(seed, request, shared_[place]);
+    if (child == 0 && request.proxy) run_seed<ProxyWorld, Profile>(seed, request, shared_[place]);
     if (child == 0) run_seed<SimCluster, Profile>(seed, request, shared_[place]);
     if (child < 0) {
       throw std::runtime_error(
@@ -180,8 +186,9 @@ int run(const Request& request) {
   fmt::print("{} seeds, {} failed\n{}", next - request.start, failed.size(),
              to_text(runners.totals_sum));
   for (uint64_t seed : failed) {
-    fmt::print("  raftkv-sim --seed {} --verbose{}{}{}\n", seed, request.shards ? " --shards" : "",
-               request.changes ? " --changes" : "", request.liveness ? " --liveness" : "");
+    fmt::print("  raftkv-sim --seed {} --verbose{}{}{}{}\n", seed,
+               request.shards ? " --shards" : "", request.changes ? " --changes" : "",
+               request.liveness ? " --liveness" : "", request.proxy ? " --proxy" : "");
   }
   return failed.empty() ? 0 : 1;
 }
@@ -196,7 +203,7 @@ int main(int argc, char** argv) {
         stderr,
         "usage: raftkv-sim [--shards] [--changes] --seed S [--verbose]\n"
         "       raftkv-sim [--shards] [--changes] --seeds N [--start S] [--jobs J] [--enough K]\n"
-        "       --liveness may take the place of --shards and --changes\n");
+        "       --liveness or --proxy may take the place of --shards and --changes\n");
     return 2;
   }
   try {

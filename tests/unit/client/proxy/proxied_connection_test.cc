@@ -1,0 +1,437 @@
+// The proxy's state machine against a real replica and its sessions.
+#include "client/proxy/core/proxied_connection.h"
+
+#include <gmock/gmock.h>
+
+#include "tests/support/byte_session.h"
+#include "tests/unit/server/session/leader_fixture.h"
+
+namespace raftkv::test {
+namespace {
+
+namespace sidecar = resp::sidecar;
+using testing::EndsWith;
+using testing::HasSubstr;
+using testing::MatchesRegex;
+using testing::Not;
+using testing::StartsWith;
+
+class Sidecar : public LeaderFixture {
+ protected:
+  explicit Sidecar(const server::ReplicaOptions& options = {}) : LeaderFixture(options) {
+    bind_session();
+    follow_leader();
+    reconnect();
+  }
+
+  std::string renew(const std::string& acknowledgements = "") {
+    return client.call(fmt::format("RAFT.PROXY RENEW {} {} {}", context.secret,
+                                   context.route.session, acknowledgements));
+  }
+  void bind_session() {
+    context.route.session = std::stoull(open_session());
+    EXPECT_EQ(renew(), ":1\r\n");
+  }
+  void follow_leader() {
+    context.route.term = context.route.epoch = node.replica().consensus().term();
+    context.route.reachable = true;
+  }
+  void change_leader() {
+    depose();
+    node.wake_followers();
+    node.become_leader();
+    pass_ms(100);
+    follow_leader();
+  }
+  void reconnect() {
+    link.reset();
+    old_links.clear();
+    connection.emplace(context, ++id);
+  }
+  std::unique_ptr<ByteSession> open_server_session() {
+    return std::make_unique<ByteSession>([this](server::SessionOwner& owner) {
+      server::ClientState state;
+      state.id = ++links;
+      return server::Session::open(node.replica(), node.host(), owner, state);
+    });
+  }
+
+  // The leader does not notice, and gets the link's remaining input after the next reply.
+  void cut() {
+    old_links.emplace_back(std::move(link), connection->to_leader.view());
+    connection->drop_link();
+  }
+  // The bytes that pass before the next cut.
+  std::string_view passing(std::string_view bytes) {
+    if (cuts.empty()) return bytes;
+    bytes = bytes.substr(0, cuts.front());
+    cuts.front() -= bytes.size();
+    return bytes;
+  }
+  bool step() {
+    connection->advance();
+    if (!connection->has_link()) {
+      link.reset();
+      context.now_ms += 100;
+      if (!connection->wants_link()) return false;
+      connection->open_link();
+      link = open_server_session();
+    }
+    const std::string requests(passing(connection->to_leader.view()));
+    connection->to_leader.consume(requests.size());
+    link->receive(requests);
+    node.settle();
+    const std::string replies(passing(link->take_output()));
+    connection->from_leader.append(replies);
+    connection->advance();
+    if (replies.ends_with(sidecar::encode_frame(sidecar::FrameKind::kAttached))) {
+      for (auto& [old_link, rest] : old_links) old_link->receive(std::exchange(rest, ""));
+    }
+    if (!cuts.empty() && cuts.front() == 0) {
+      cuts.pop_front();
+      cut();
+      if (cuts_change_leader) change_leader();
+      return true;
+    }
+    if (link->finished()) connection->drop_link();
+    return !requests.empty() || !replies.empty() || link->can_resume() || !connection->has_link();
+  }
+  // Sends inline commands, and returns what the client receives until nothing more happens.
+  std::string call(const std::string& commands = "") {
+    connection->from_client.append(commands + "\n");
+    while (step()) {
+    }
+    std::string received(connection->to_client.view());
+    connection->to_client.clear();
+    return received;
+  }
+  // The leader executes the commands, and the link fails before any reply arrives.
+  void lose_replies_to(const std::string& commands) {
+    if (!connection->has_link()) call("PING");
+    connection->from_client.append(commands + "\n");
+    connection->advance();
+    link->receive(connection->to_leader.view());
+    connection->to_leader.clear();
+    node.settle();
+    cut();
+  }
+  std::string wait_without_leader(const std::string& commands) {
+    context.route.reachable = false;
+    std::string received = call(commands);
+    const uint64_t since_ms = context.now_ms;
+    while (received.empty() && context.now_ms < since_ms + 2 * kTimeoutMs) received = call();
+    EXPECT_NEAR(context.now_ms - since_ms, kTimeoutMs, 200);
+    context.route.reachable = true;
+    return received;
+  }
+  const server::OnceTable& table() { return node.replica().state().once(); }
+
+  // False if the conversation has ended before the last cut.
+  bool converse(const std::string& commands, const std::string& expected, std::deque<size_t> at) {
+    client.call("FLUSHALL");
+    reconnect();
+    cuts = at;
+    EXPECT_EQ(call(commands), expected) << testing::PrintToString(at);
+    return std::exchange(cuts, {}).empty() && !HasFailure();
+  }
+  std::string direct_replies(const std::string& commands) {
+    const auto direct = open_server_session();
+    direct->receive(commands + "\n");
+    for (node.settle(); direct->can_resume(); node.settle()) direct->receive();
+    return direct->take_output();
+  }
+
+  static constexpr uint64_t kTimeoutMs = 5000;
+  client::proxy::ProxyContext context{.secret = std::string(sidecar::kSecretBytes, 's'),
+                                      .outcome_timeout_ms = kTimeoutMs};
+  std::optional<client::proxy::ProxiedConnection> connection;
+  std::unique_ptr<ByteSession> link;
+  std::vector<std::pair<std::unique_ptr<ByteSession>, std::string>> old_links;
+  std::deque<size_t> cuts;  // bytes in both directions until each further cut
+  bool cuts_change_leader = false;
+  uint64_t id = 0;
+  uint64_t links = 0;
+};
+
+TEST_F(Sidecar, ACutAtAnyByteChangesNoReply) {
+  client.call("ACL SETUSER u on >p ~* +@all");
+  const std::string commands =
+      "INCR n\nGET n\nINCR n\nSELECT 2\nLPOP q\nRPUSH q a b\nAUTH u p\nBLPOP q 0\nCLIENT SETNAME "
+      "me\n"
+      "MULTI\nINCR n\nSELECT 3\nGET n\nEXEC\nEVAL \"return redis.call('INCR','n')\" 0\n"
+      "MULTI\nINCR n\nNOSUCH\nEXEC\nCLIENT REPLY SKIP\nINCR n\nAUTH u wrong\n"
+      "XGROUP CREATE s g 0 MKSTREAM\nXADD s 1 a b\nXREADGROUP GROUP g c BLOCK 0 STREAMS s >\n"
+      "CLIENT GETNAME\nACL WHOAMI\nGET n\nRESET\nINCR n\nACL WHOAMI";
+  const std::string expected = direct_replies(commands);
+  for (const bool changes_leader : {false, true}) {
+    cuts_change_leader = changes_leader;
+    size_t at = 1;
+    while (converse(commands, expected, {at})) ++at;
+    EXPECT_GT(at, commands.size() + expected.size());
+  }
+}
+
+TEST_F(Sidecar, ACutAtAnyByteOfTheRecoveryChangesNoReply) {
+  const std::string commands = "SELECT 1\nGET n\nINCR n\nMULTI\nINCR n\nEXEC\nGET n";
+  const std::string expected = direct_replies(commands);
+  for (size_t first = 1; converse(commands, expected, {first}); first += 11) {
+    for (size_t second = 1; converse(commands, expected, {first, second});) ++second;
+  }
+  EXPECT_GT(context.counters.recovered, 1000u);
+}
+
+TEST_F(Sidecar, AWriteWhoseReplyIsLostRunsOnce) {
+  lose_replies_to("INCR n");
+  EXPECT_EQ(call("GET n"), ":1\r\n$1\r\n1\r\n");
+}
+
+TEST_F(Sidecar, ReadsAndRefusalsDoNotRunAgainAfterALaterWrite) {
+  const std::string by_sha = "EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0";
+  lose_replies_to("GET x\n" + by_sha + "\nSCRIPT LOAD 'return 1'\nSET x 1");
+  EXPECT_THAT(call(by_sha), MatchesRegex(".-1\r\n-NOSCRIPT .*OK\r\n:1\r\n"));
+}
+
+TEST_F(Sidecar, AWriteWaitsForAReadThatIsTooLargeToStore) {
+  const std::string value(100'000, 'v');
+  client.call("SET x " + value);
+  lose_replies_to("GET x\nDEL x");
+  EXPECT_EQ(client.call("EXISTS x"), ":1\r\n");
+  EXPECT_EQ(call(), "$100000\r\n" + value + "\r\n:1\r\n");
+  EXPECT_EQ(context.counters.lost_links, 1u);
+}
+
+TEST_F(Sidecar, RepliesAreRecoveredOnlyOnceTheyAreCommitted) {
+  hold_commits();
+  lose_replies_to("INCR n");
+  EXPECT_EQ(call(), "");
+  change_leader();
+  EXPECT_EQ(call("GET n"), ":1\r\n$1\r\n1\r\n");
+}
+
+TEST_F(Sidecar, ALinkEndsWithItsTermEvenIfTheNodeLeadsAgain) {
+  call("PING");
+  change_leader();
+  link->receive(sidecar::request_of("SEND", context.route.session, 1u, 1u, 1u) + "INCR n\n");
+  EXPECT_EQ(client.call("EXISTS n"), ":0\r\n");
+}
+
+TEST_F(Sidecar, TheDatabaseAndTheProtocolSurvive) {
+  call("HELLO 3\nSELECT 4\nHSET h a b");
+  cut();
+  EXPECT_EQ(call("HGETALL h"), "%1\r\n$1\r\na\r\n$1\r\nb\r\n");
+}
+
+TEST_F(Sidecar, ALostWatchAbortsOnlyATransactionThatHasNotRun) {
+  call("WATCH n\nMULTI\nINCR n");
+  cut();
+  client.call("SET n 5");
+  EXPECT_EQ(call("EXEC\nWATCH n"), "*-1\r\n+OK\r\n");
+  lose_replies_to("MULTI\nINCR n\nEXEC");
+  EXPECT_THAT(call(), EndsWith("*1\r\n:6\r\n"));
+  EXPECT_THAT(call("MULTI\nINCR n\nEXEC"), EndsWith("*1\r\n:7\r\n"));
+}
+
+TEST_F(Sidecar, ATransactionWithARefusedCommandStaysFailed) {
+  node.fill_disk(true);
+  EXPECT_THAT(call("MULTI\nINCR a"), HasSubstr("-MISCONF"));
+  node.fill_disk(false);
+  cut();
+  EXPECT_THAT(call("INCR b\nEXEC"), StartsWith("+QUEUED\r\n-EXECABORT"));
+}
+
+TEST_F(Sidecar, ALostLinkInvalidatesTheCacheAtOnceAndTrackingResumes) {
+  call("HELLO 3\nCLIENT TRACKING ON BCAST PREFIX k");
+  context.route.reachable = false;
+  cut();
+  EXPECT_EQ(call(), sidecar::kInvalidateAll);
+  context.route.reachable = true;
+  EXPECT_EQ(call(), sidecar::kInvalidateAll);
+  client.call("MSET k 1 other 1");
+  EXPECT_EQ(call(), ">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nk\r\n");
+}
+
+TEST_F(Sidecar, ASubscriberGetsItsStoredRepliesAndIsDisconnected) {
+  call("HELLO 3\nSUBSCRIBE c");
+  client.call("PUBLISH c hello");
+  EXPECT_THAT(call(), EndsWith("hello\r\n"));
+  lose_replies_to("INCR n");
+  EXPECT_EQ(call("INCR n"), ":1\r\n");
+  EXPECT_TRUE(connection->finished());
+}
+
+TEST_F(Sidecar, ALargeElementThatADeadLinkHasPoppedIsRecovered) {
+  const std::string job(1 << 20, 'j');
+  EXPECT_EQ(call("BLPOP q 0"), "");
+  cut();
+  client.call("RPUSH q " + job + " next");
+  EXPECT_TRUE(call().ends_with(job + "\r\n"));
+  EXPECT_EQ(client.call("LLEN q"), ":1\r\n");
+  renew(fmt::format("{} {}", id, connection->take_acknowledgement().value()));
+  EXPECT_EQ(table().receipt_bytes(), 0u);
+}
+
+TEST_F(Sidecar, BlockedStreamReadsMissNoEntry) {
+  client.call("XGROUP CREATE s g 0 MKSTREAM");
+  for (const char* read :
+       {"XREADGROUP GROUP g new BLOCK 0 STREAMS s >", "XREAD BLOCK 0 STREAMS s $"}) {
+    EXPECT_EQ(call(read), "");
+    change_leader();
+    const std::string entry = client.call("XADD s * a b");
+    EXPECT_THAT(call(), HasSubstr(entry));
+  }
+}
+
+TEST_F(Sidecar, AResentCommandBlocksForItsRemainingTime) {
+  call("BLPOP q 60");
+  context.now_ms += 59'000;
+  cut();
+  call();
+  pass_ms(800);
+  EXPECT_EQ(call(), "");
+  pass_ms(200);
+  EXPECT_EQ(call(), "*-1\r\n");
+}
+
+TEST_F(Sidecar, DrainingCancelsABlockedCommandButLosesNoElement) {
+  for (const bool popped : {true, false}) {
+    reconnect();
+    call("BLPOP q 0");
+    if (popped) client.call("RPUSH q job");
+    connection->drain();
+    EXPECT_EQ(call().contains("job"), popped);
+    EXPECT_TRUE(connection->finished());
+  }
+}
+
+TEST_F(Sidecar, AClosedConnectionIsFenced) {
+  call("BLPOP q 0");
+  cut();
+  connection->on_client_eof();
+  call();
+  renew(fmt::format("{} {}", id, connection->take_acknowledgement().value()));
+  client.call("RPUSH q job");
+  EXPECT_EQ(client.call("LLEN q"), ":1\r\n");
+}
+
+TEST_F(Sidecar, AfterTheTimeoutOnlySentCommandsAreUnknown) {
+  lose_replies_to("INCR n");
+  EXPECT_THAT(wait_without_leader("INCR n"), MatchesRegex("-UNKNOWN .*\n-CLUSTERDOWN .*"));
+  lose_replies_to("INCR n");
+  EXPECT_EQ(call(), ":2\r\n");
+}
+
+TEST_F(Sidecar, NoCommandRunsInTheWrongStateAfterATimeout) {
+  wait_without_leader("MULTI\nINCR a");
+  EXPECT_THAT(call("INCR b\nEXEC"), StartsWith("+QUEUED\r\n-EXECABORT"));
+  cut();
+  wait_without_leader("SELECT 1");
+  EXPECT_TRUE(connection->finished());
+}
+
+TEST_F(Sidecar, ALostSessionGivesUnknownAndWritesWaitForTheNextOne) {
+  lose_replies_to("INCR n");
+  client.call(fmt::format("RAFT.SESSION CLOSE {}", context.route.session));
+  EXPECT_THAT(call(), StartsWith("-UNKNOWN"));
+  EXPECT_EQ(call("GET n\nINCR n"), "$1\r\n1\r\n");
+  bind_session();
+  EXPECT_EQ(call(), ":2\r\n");
+}
+
+TEST_F(Sidecar, RenewalsKeepTheSessionAndAnAbandonedOneExpires) {
+  call("INCR n");
+  const auto idle = [this](uint64_t minutes) {
+    node.pass_ms(minutes * 60'000);
+    change_leader();
+    client.call("INCR other");
+  };
+  for (int i = 0; i < 48; ++i) {
+    idle(30);
+    ASSERT_EQ(renew(), ":1\r\n");
+  }
+  EXPECT_EQ(call("INCR n"), ":2\r\n");
+  idle(61);
+  EXPECT_EQ(renew(), ":0\r\n");
+  EXPECT_EQ(table().bytes() + table().receipt_bytes(), 0u);
+}
+
+TEST_F(Sidecar, OnlyTheSecretGivesAccessToReceipts) {
+  client.call("SET k private");
+  lose_replies_to("GETDEL k");
+  const uint64_t session = context.route.session;
+  EXPECT_EQ(client.call(fmt::format("RAFT.ONCE {} 1 GETDEL k", session)), "$-1\r\n");
+  context.secret.front() = 'x';
+  EXPECT_EQ(renew(), ":0\r\n");
+  EXPECT_THAT(call(), StartsWith("-UNKNOWN"));
+}
+
+TEST_F(Sidecar, AClientCannotSpeakForTheProxy) {
+  EXPECT_THAT(call("SEND 1 0 0 1"), StartsWith("-ERR unknown command"));
+  EXPECT_THAT(call("RAFT.PROXY RECORD x"), HasSubstr("cannot be sent by clients"));
+  for (const char* command : {"RAFT.PROXY LEADER", "SYNC", "RAFT.TRANSFER 2"})
+    EXPECT_THAT(call(command), HasSubstr("cannot run through the sidecar proxy"));
+}
+
+TEST_F(Sidecar, APasswordIsNeverStoredAndARevokedOneEndsTheConnection) {
+  client.call("ACL SETUSER u on >hunter2 ~* +@all");
+  EXPECT_EQ(call("AUTH u hunter2\nINCR n"), "+OK\r\n:1\r\n");
+  EXPECT_THAT(table().encode(), Not(HasSubstr("hunter2")));
+  cut();
+  client.call("ACL SETUSER u resetpass");
+  EXPECT_EQ(call("INCR n"), "");
+  EXPECT_TRUE(connection->finished());
+  EXPECT_EQ(client.call("GET n"), "$1\r\n1\r\n");
+}
+
+TEST_F(Sidecar, ReadsAndWritesThatChangeNothingAreNotLogged) {
+  call("SET lock 1");
+  const raft::Index before = last_index();
+  call("GET lock\nSET lock 2 NX\nBLPOP q 0");
+  EXPECT_EQ(last_index(), before);
+}
+
+TEST_F(Sidecar, ReceiptsAreUndoneAndSurviveASnapshot) {
+  call("INCR n");
+  const std::string committed = table().encode();
+  hold_commits();
+  call("INCR n");
+  EXPECT_NE(table().encode(), committed);
+  depose();
+  EXPECT_EQ(table().encode(), committed);
+  const server::OnceTable loaded = server::OnceTable::decode(committed).value();
+  EXPECT_EQ(loaded.encode(), committed);
+  EXPECT_EQ(loaded.bytes(), table().bytes());
+  EXPECT_EQ(loaded.receipt_bytes(), table().receipt_bytes());
+}
+
+class SidecarWithSmallTable : public Sidecar {
+ protected:
+  SidecarWithSmallTable() : Sidecar(options()) {}
+  static server::ReplicaOptions options() {
+    server::ReplicaOptions small;
+    small.once.table_bytes_max = 10'000;
+    return small;
+  }
+};
+
+TEST_F(SidecarWithSmallTable, AReplyThatDoesNotFitIsUnknownOnlyIfItIsLost) {
+  const std::string job(9000, 'j');
+  client.call(fmt::format("RPUSH q {0} {0} {0}", job));
+  EXPECT_THAT(call("LPOP q"), HasSubstr(job));
+  lose_replies_to("LPOP q");
+  EXPECT_THAT(call("LLEN q"), MatchesRegex("-UNKNOWN the command was executed.*:1\r\n"));
+}
+
+TEST_F(SidecarWithSmallTable, APipelineSlowsDownAndOnlyAFullTableRefusesWrites) {
+  std::string pipeline;
+  for (int i = 0; i < 1000; ++i) pipeline += "INCR n\n";
+  EXPECT_THAT(call(pipeline), EndsWith(":1000\r\n"));
+  int count = 1000;
+  do {
+    reconnect();
+    ASSERT_LE(table().bytes(), 10'000u);
+  } while (call("INCR n") == fmt::format(":{}\r\n", ++count));
+  EXPECT_THAT(call("INCR n\nGET n"), MatchesRegex(fmt::format("-OOM .*\n{}\r\n", count - 1)));
+}
+
+}  // namespace
+}  // namespace raftkv::test
