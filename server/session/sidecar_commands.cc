@@ -143,6 +143,11 @@ Execution run_proxy_command(SessionContext& context, Watches& watches, const Com
   const bool attaches = spec.session == SessionOperation::kAttachProxy;
   if (!serves_proxies(replica) || (attaches && call->numbers[0] != replica.consensus().term()))
     return context.refuse("TRYAGAIN this node is not the expected leader", &spec);
+  // ATTACH logs the connection out, so its messages would escape the ACL of its user.
+  const ClientState& client = context.client;
+  if (attaches &&
+      (client.monitors || client.tracker != nullptr || client.subscriber->subscribed_to_any()))
+    return context.refuse("ERR a connection that receives messages cannot be attached", &spec);
   // The receipts are complete only when earlier terms are applied and no script is paused.
   if (call->session != 0 && !replica.executor().may_write()) {
     if (Admission(replica).busy()) return context.refuse("TRYAGAIN a script is running", &spec);

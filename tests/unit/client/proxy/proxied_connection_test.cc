@@ -371,6 +371,14 @@ TEST_F(Sidecar, AClientCannotSpeakForTheProxy) {
     EXPECT_THAT(call(command), HasSubstr("cannot run through the sidecar proxy"));
 }
 
+TEST_F(Sidecar, AListenerCannotShedItsUserByAttaching) {
+  for (const char* listen : {"SUBSCRIBE c", "CLIENT TRACKING ON BCAST"}) {
+    EXPECT_THAT(direct_replies(fmt::format("HELLO 3\n{}\nRAFT.PROXY ATTACH {} 0 {} 1 0", listen,
+                                           context.secret, context.route.term)),
+                EndsWith("cannot be attached\r\n"));
+  }
+}
+
 TEST_F(Sidecar, APasswordIsNeverStoredAndARevokedOneEndsTheConnection) {
   client.call("ACL SETUSER u on >hunter2 ~* +@all");
   EXPECT_EQ(call("AUTH u hunter2\nINCR n"), "+OK\r\n:1\r\n");
