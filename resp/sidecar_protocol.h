@@ -37,7 +37,7 @@ enum class FrameKind : char {
   kSettings = 'S',   // likewise for the protocol, the database, the name and so on
   kBlocked = 'B',    // the next request has blocked. A body replaces that request in a resend
   kResend = 'A',     // the next request and all later ones were ignored; send them again
-  kAttached = 'K',   // no request without a reply has taken effect
+  kAttached = 'K',   // no unanswered request has taken effect. `detail`: 1 if a login is needed
   kForgotten = 'F',  // instead of kAttached: the session is gone, so their outcome is unknown
   kRefused = 'X',    // the state could not be restored, and no request has run
 };

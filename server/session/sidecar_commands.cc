@@ -109,7 +109,8 @@ Execution attach_proxy(SessionContext& context, Watches& watches, const ProxyCal
   const uint64_t connection = call.numbers[1];
   fence_sidecar_link(replica, call.key, connection);
   context.sidecar = std::make_shared<SidecarLink>(context, watches, call.key, connection);
-  const std::string attached = sidecar::encode_frame(sidecar::FrameKind::kAttached);
+  const std::string attached = sidecar::encode_frame(sidecar::FrameKind::kAttached, "",
+                                                     context.client.authenticated ? 0 : 1);
   if (call.session == 0) {
     context.replies.add_frames(attached);
     return Execution::kDone;

@@ -14,6 +14,7 @@ namespace {
 
 constexpr size_t kPipelineBytesMax = size_t{1} << 20;
 constexpr size_t kUnreadReplyBytesMax = size_t{16} << 20;
+constexpr size_t kUnreadBytesBeforeLoginMax = size_t{256} << 10;
 constexpr uint64_t kRetryDelayMinMs = 10;
 constexpr uint64_t kRetryDelayMaxMs = 1000;
 // A longer gap between two calls means that the proxy itself was suspended.
@@ -68,8 +69,10 @@ void ProxiedConnection::follow_route() {
 }
 
 bool ProxiedConnection::wants_link() const {
+  // The first link also tells which limits apply to an incomplete request.
+  const bool begins = first_number_ == 0 && !from_client.empty();
   return !has_link() && !finished_ && route_.reachable && context_.now_ms >= retry_at_ms_ &&
-         (!requests_.empty() || has(sidecar::kCaching));
+         (begins || !requests_.empty() || has(sidecar::kCaching));
 }
 
 void ProxiedConnection::open_link() {
@@ -142,6 +145,7 @@ void ProxiedConnection::on_frame(const sidecar::Frame& frame) {
       context_.counters.resent += std::exchange(in_doubt_, 0);
       return;
     case FrameKind::kAttached:
+      needs_login_ = frame.detail != 0;
       return on_attached();
     case FrameKind::kForgotten:
       if (context_.route.session == session_) context_.route.session = 0;
@@ -202,10 +206,20 @@ bool ProxiedConnection::in_transaction() const {
   return has(sidecar::kInMulti) || has(sidecar::kWatching);
 }
 
+bool ProxiedConnection::lacks_login() const {
+  return needs_login_ && login_.count == 0;
+}
+
 void ProxiedConnection::read_client() {
   while (!finished_ && !from_client.empty() && requests_.size() < kPipelineMax &&
          request_bytes_ < kPipelineBytesMax) {
     if (draining_ && !(requests_.empty() && in_transaction())) return;
+    // An unanswered request may be a login.
+    const bool strict = lacks_login() && requests_.empty();
+    if (std::exchange(parser_is_strict_, strict) != strict) {
+      parser_ = resp::RequestParser(context_.limits);
+      parser_.set_unauthenticated(strict);
+    }
     const std::string_view bytes = from_client.view();
     const resp::ParseStatus parsed = parser_.parse(bytes);
     if (parsed == resp::ParseStatus::kNeedMore || parsed == resp::ParseStatus::kError) return;
@@ -276,6 +290,10 @@ void ProxiedConnection::fail_requests(size_t count) {
 }
 
 void ProxiedConnection::finish_if_done() {
+  if (lacks_login() && to_client.size() > kUnreadBytesBeforeLoginMax) {
+    to_client.clear();
+    finished_ = true;
+  }
   if (!finished_ && requests_.empty() && !parser_.error().empty()) {
     to_client.append("-" + parser_.error() + "\r\n");
     finished_ = true;

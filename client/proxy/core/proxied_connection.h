@@ -108,10 +108,13 @@ class ProxiedConnection {
   void finish_unresumable();
   bool has(resp::sidecar::Status bit) const { return (status_ & bit) != 0; }
   bool in_transaction() const;
+  bool lacks_login() const;
 
   ProxyContext& context_;
   const uint64_t id_;
   resp::RequestParser parser_;
+  bool parser_is_strict_ = false;  // it applies Redis's limits for unauthenticated clients
+  bool needs_login_ = false;
   bool client_eof_ = false;
   bool draining_ = false;
   bool finished_ = false;

@@ -175,6 +175,9 @@ class Access(unittest.TestCase):
                 self.assertRegex(stranger.call("GET", "app:k"), "^NOAUTH")
                 self.assertIn("unauthenticated multibulk length", stranger.call("DEL", *range(20)))
                 self.assertTrue(stranger.closed_within(5 * TIME_FACTOR))
+                with proxy.connect() as greedy:
+                    greedy.send_raw(b"*1\r\n$100000000\r\n")
+                    self.assertIn("unauthenticated bulk length", greedy.read())
                 self.assertIn(b"standalone", client.call("HELLO", 3, "AUTH", "app", "PASSWORD"))
                 value = os.urandom(3_000_000)
                 self.assertEqual(client.call("SET", "app:k", value), "OK")

@@ -379,6 +379,17 @@ TEST_F(Sidecar, AListenerCannotShedItsUserByAttaching) {
   }
 }
 
+TEST_F(Sidecar, TheLimitsForStrangersApplyUntilALogin) {
+  client.call("ACL SETUSER default >p");
+  EXPECT_EQ(call("AUTH p\n" + sidecar::request_of("SET", "k", std::string(20'000, 'v'))),
+            "+OK\r\n+OK\r\n");
+  EXPECT_THAT(call("RESET\n*100\r"), EndsWith("unauthenticated multibulk length\r\n"));
+  reconnect();
+  for (int i = 0; i < 10'000; ++i) connection->from_client.append("GET k\n");
+  call();
+  EXPECT_TRUE(connection->finished());
+}
+
 TEST_F(Sidecar, APasswordIsNeverStoredAndARevokedOneEndsTheConnection) {
   client.call("ACL SETUSER u on >hunter2 ~* +@all");
   EXPECT_EQ(call("AUTH u hunter2\nINCR n"), "+OK\r\n:1\r\n");
