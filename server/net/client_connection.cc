@@ -42,6 +42,25 @@ bool would_pop(const ClientState& client, Args args) {
          client.multi_queued < 0;
 }
 
+// True for plain reads, and for the commands with which a pool sets up or checks a connection.
+bool is_repeatable(const CommandSpec& spec) {
+  if ((spec.flags & (kBlocking | kAdmin)) != 0 || spec.runs_script() || spec.is_write())
+    return false;
+  return (spec.flags & kReadonly) != 0 || spec.group == std::string_view("connection");
+}
+
+// A pipeline is judged as a whole, because some clients do not resend one that was partly answered.
+bool has_only_repeatable_requests(std::string_view input) {
+  constexpr size_t kScannedBytesMax = size_t{16} << 10;  // the scan is repeated in every turn
+  if (input.size() > kScannedBytesMax) return false;
+  for (resp::RequestParser parser; !input.empty(); input.remove_prefix(parser.consumed())) {
+    if (parser.parse(input) != resp::ParseStatus::kRequest) return false;
+    const CommandSpec* spec = CommandTable::instance().resolve(parser.args());
+    if (spec == nullptr || !is_repeatable(*spec)) return false;
+  }
+  return true;
+}
+
 // How many keys of a pipeline are prefetched together, so that their cache misses overlap.
 constexpr size_t kPrefetchedKeys = 16;
 void prefetch_keys(const RequestSink& sink, std::string_view input) {
@@ -413,6 +432,14 @@ bool ClientConnection::withholds_replies() const {
 // A command that has begun must be able to finish. Its connection is held by a later call.
 void ClientConnection::hold() {
   if (!blocked_) safe_point_ = SafePoint::kHeld;
+}
+
+void ClientConnection::serve_held_reads() {
+  if (safe_point_ != SafePoint::kHeld || !throttled_) return;
+  if (!has_only_repeatable_requests(input_.view())) return;
+  release();
+  proceed();
+  hold();
 }
 
 void ClientConnection::release() {

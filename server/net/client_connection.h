@@ -79,6 +79,10 @@ class ClientConnection final : public SessionOwner, public Stranger, private Dup
   bool seek_safe_point(uint64_t waited_ms);
   // After seek_safe_point() has returned true: starts no further command.
   void hold();
+  // If the connection is held and all of its pending requests are harmless to repeat, runs them.
+  void serve_held_reads();
+  // True for a link of a sidecar proxy, which counts as proxied although no node relays it.
+  bool is_sidecar_link() const { return state().proxied && route_ != ClientRoute::kProxied; }
   // Cancels seek_safe_point() and hold().
   void release();
 

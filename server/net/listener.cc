@@ -57,6 +57,27 @@ void send_refusal(ClientConnection& connection, std::string_view reply) {
   connection.stream().try_write({&piece, 1});
 }
 
+// Holds the `affected` connections that are at a safe point. True if all are. A sidecar proxy needs
+// no safe point, because it resumes its links.
+bool hold_connections(const auto& clients, uint64_t waited_ms, const auto& affected) {
+  bool all = true;
+  bool awaits_watcher = false;
+  std::vector<ClientConnection*> held;
+  for (const auto& [id, connection] : clients) {
+    if (!affected(*connection) || connection->is_sidecar_link()) continue;
+    if (connection->seek_safe_point(waited_ms)) {
+      connection->hold();
+      held.push_back(&*connection);
+    } else {
+      all = false;
+      awaits_watcher |= connection->state().watched != 0;
+    }
+  }
+  // An application may read the watched keys on another connection before it sends EXEC.
+  if (awaits_watcher) std::ranges::for_each(held, &ClientConnection::serve_held_reads);
+  return all;
+}
+
 // What the session of a client of the standalone port begins with.
 ClientState standalone_state(const ClientSource& source, int descriptor) {
   ClientState state;
@@ -572,27 +593,22 @@ void ClientListener::disconnect_standalone() {
   impl_->disconnect_standalone();
 }
 bool ClientListener::hold_at_safe_points(bool standalone_only, uint64_t waited_ms) {
-  bool all = true;
-  for (const auto& [id, connection] : impl_->clients()) {
-    if (standalone_only && !connection->state().standalone) continue;
-    const bool safe = connection->seek_safe_point(waited_ms);
-    if (safe) connection->hold();
-    all &= safe;
-  }
-  return all;
+  return hold_connections(impl_->clients(), waited_ms, [&](const ClientConnection& connection) {
+    return !standalone_only || connection.state().standalone;
+  });
 }
 void ClientListener::release_held() {
   for (const auto& [id, connection] : impl_->clients()) connection->release();
 }
 bool ClientListener::close_at_safe_points(const Multiplexer& proxy, uint64_t waited_ms) {
-  bool all = true;
+  const auto is_carried = [&](ClientConnection& connection) {
+    return connection.multiplexed().is_attached_to(proxy);
+  };
+  if (!hold_connections(impl_->clients(), waited_ms, is_carried)) return false;
   for (const auto& [id, connection] : impl_->clients()) {
-    if (!connection->multiplexed().is_attached_to(proxy)) continue;
-    const bool safe = connection->seek_safe_point(waited_ms);
-    if (safe) connection->force_reconnect();
-    all &= safe;
+    if (is_carried(*connection)) connection->force_reconnect();
   }
-  return all;
+  return true;
 }
 std::string_view ClientListener::reserve_proxy_slot(bool from_loopback) {
   return impl_->reserve_proxy_slot(from_loopback);

@@ -70,7 +70,7 @@ class ClientListener {
   // ClientConnection::seek_safe_point() explains `waited_ms`, and how often to call this.
   bool hold_at_safe_points(bool standalone_only, uint64_t waited_ms);
   void release_held();
-  // Likewise, but for the connections that `proxy` carries, which are closed instead of held.
+  // Likewise, but for the connections that `proxy` carries, which are closed once all are held.
   bool close_at_safe_points(const Multiplexer& proxy, uint64_t waited_ms);
   // Reserves a maxclients slot for a client that this node proxies to the leader. Returns an empty
   // string, or the error reply for the client if it is refused.

@@ -46,8 +46,8 @@ class SafePointCase(unittest.TestCase):
         """Returns when a reply is withheld, or the connection is held or closed."""
 
         def is_delayed():
-            client.send("PING")
-            return not select.select([client.socket], [], [], TIMEOUT_S / 20)[0] or client.read() != "PONG"
+            client.send("UNWATCH")  # a held connection would still answer PING
+            return not select.select([client.socket], [], [], TIMEOUT_S / 20)[0] or client.read() != "OK"
 
         with contextlib.suppress(ConnectionLost):
             until(is_delayed, 60, "the planned work begins")
@@ -62,10 +62,14 @@ class SafePointCase(unittest.TestCase):
             sending.send_raw(encode("SET", "split", 1)[:-3])
             unfinished.append((port, watching, queueing, sending))
         pipelines = {port: self.pool.submit(self.send_pipelines, self.connect(port), port) for port in ports}
-        probe = self.connect(ports[0])
+        probe, reader, writer = (self.connect(ports[0]) for _ in range(3))
         result = self.pool.submit(work)
         self.await_safe_point_search(probe)
         time.sleep(TIMEOUT_S / 10)  # the applications are silent for longer than the end of a pipeline takes to detect
+        # A transaction may depend on reads on another connection. A pipeline with a write must not begin.
+        self.assertEqual(reader.pipeline([("PING",), ("GET", "late")]), ["PONG", None])
+        writer.send_raw(encode("GET", "late") + encode("SET", "late", 1))
+        self.assertEqual(reader.call("EXISTS", "late"), 0)
         for port, watching, queueing, sending in unfinished:
             self.assertIsInstance(watching.call("DBSIZE"), int)
             self.assertEqual(watching.call("MULTI"), "OK")
@@ -79,6 +83,8 @@ class SafePointCase(unittest.TestCase):
             for client in clients:
                 with client, self.assertRaises((ConnectionLost, OSError)):
                     client.call("SET", "late", 1)
+        with reader, writer, self.assertRaises((ConnectionLost, OSError)):
+            writer.read()
         outcome = result.result()
         if not any(node.alive() for node in self.cluster.nodes):
             self.cluster.start()

@@ -1,6 +1,6 @@
 """The planned operations that safe_point_test.py leaves out also close connections at a safe point."""
 
-from tests.harness.cluster import TIME_FACTOR, main
+from tests.harness.cluster import TIME_FACTOR, main, until
 from tests.harness.safe_point import SafePointCase
 
 
@@ -13,6 +13,19 @@ class OtherOperations(SafePointCase):
         self.start(flags=[f"--election_timeout_ms={round(300 * TIME_FACTOR)}"])
         self.check_everywhere(lambda: self.follower.call("CONFIG", "SET", "leader_priority", 100))
         self.assertIs(self.cluster.wait_leader(), self.follower)
+
+    def test_the_leader_stops(self):
+        self.start()
+        self.assertEqual(self.check_everywhere(self.leader.terminate), 0)
+
+    def test_a_failed_transfer_releases_the_clients(self):
+        self.start()
+        client = self.connect(self.leader.single_port)
+        self.follower.pause()
+        result = self.pool.submit(self.leader.call, "RAFT.TRANSFER", self.follower.id)
+        until(lambda: client.call("INCR", "n") and result.done(), 20, "the transfer is abandoned")
+        self.assertIn("this node remains the leader", result.result())
+        self.assertEqual(client.call("PING"), "PONG")
 
     def test_a_single_node_stops(self):
         self.start(nodes=1)

@@ -6,6 +6,7 @@ import time
 from tests.harness.certificates import Authority
 from tests.harness.cluster import main, until
 from tests.harness.safe_point import TIMEOUT_S, SafePointCase
+from tests.harness.sidecar import Sidecar
 
 
 class PlannedWork(SafePointCase):
@@ -14,10 +15,6 @@ class PlannedWork(SafePointCase):
         pair = authority.issue("node")
         self.start(flags=authority.server_flags(pair), tls=authority.context(pair))
         self.assertEqual(self.check_everywhere(self.transfer), "OK")
-
-    def test_the_leader_stops(self):
-        self.start()
-        self.assertEqual(self.check_everywhere(self.leader.terminate), 0)
 
     def test_a_follower_stops(self):
         self.start()
@@ -35,6 +32,19 @@ class PlannedWork(SafePointCase):
         self.assertLess(time.monotonic() - began, TIMEOUT_S / 2)
         self.assertTrue(all(client.closed_within(10) for client in (idle, blocked, subscribed)))
 
+    def test_clients_of_a_sidecar_proxy_are_neither_held_nor_waited_for(self):
+        self.start()
+        with Sidecar(self.cluster) as proxy, proxy.connect() as watching, proxy.connect() as writing:
+            direct, probe = (self.connect(self.leader.single_port) for _ in range(2))
+            self.assertEqual([watching.call("WATCH", "key"), direct.call("MULTI")], ["OK", "OK"])
+            result = self.pool.submit(self.transfer)
+            self.await_safe_point_search(probe)
+            self.assertEqual([writing.call("INCR", "key") for _ in range(2)], [1, 2])
+            self.assertEqual(direct.call("DISCARD"), "OK")
+            self.assertEqual(result.result(), "OK")
+            self.assertNotIn("did not finish its transaction", self.leader.log_tail(100))
+            self.assertEqual(watching.pipeline([("MULTI",), ("SET", "key", 0), ("EXEC",)]), ["OK", "QUEUED", None])
+
     def test_an_abandoned_transaction_is_waited_for_only_until_the_timeout(self):
         self.start(timeout_s=0.2)
         for node, work, outcome in ((self.follower, self.follower.terminate, 0), (self.leader, self.transfer, "OK")):
@@ -43,15 +53,6 @@ class PlannedWork(SafePointCase):
             self.assertEqual(work(), outcome)
             self.assertTrue(client.closed_within(10))
         until(lambda: "did not finish its transaction" in self.leader.log_tail(100), 10, "the leader logs a warning")
-
-    def test_a_failed_transfer_releases_the_clients(self):
-        self.start()
-        client = self.connect(self.leader.single_port)
-        self.follower.pause()
-        result = self.pool.submit(self.leader.call, "RAFT.TRANSFER", self.follower.id)
-        until(lambda: client.call("INCR", "n") and result.done(), 20, "the transfer is abandoned")
-        self.assertIn("this node remains the leader", result.result())
-        self.assertEqual(client.call("PING"), "PONG")
 
     def test_each_sentinel_names_the_successor_to_a_client_that_was_just_disconnected(self):
         self.start(timeout_s=0.2)
