@@ -83,7 +83,9 @@ SidecarLink::SidecarLink(SessionContext& context, Watches& watches, uint64_t key
 }
 
 void SidecarLink::close() {
-  // The session forgets its tracking and subscriptions now, so a later receipt would omit them.
+  // The session forgets its watches, tracking and subscriptions now, but the receipt of a paused
+  // script must still report them.
+  watched_at_close_ = (status() & sidecar::kWatching) != 0;
   pinned_ = (status() & (sidecar::kCaching | sidecar::kPinned)) != 0;
   auto& links = context_.replica.sidecar_links();
   const auto at = links.find({key_, connection_});
@@ -231,13 +233,14 @@ uint8_t SidecarLink::status() const {
   const ClientState& client = context_.client;
   const bool in_multi = stays_in_multi();
   const bool ends_multi = context_.multi.active() && !in_multi;
+  const bool watches = watched_at_close_ || !watches_.empty() || watches_.broken();
   const bool tracks = client.tracker != nullptr;
   const bool listens = client.monitors || client.subscriber->subscribed_to_any() ||
                        (tracks && client.tracker->options.redirect != 0);
   uint8_t status = 0;
   if (in_multi) status |= sidecar::kInMulti;
   if (in_multi && context_.multi.failed()) status |= sidecar::kMultiFailed;
-  if (!ends_multi && (!watches_.empty() || watches_.broken())) status |= sidecar::kWatching;
+  if (watches && !ends_multi) status |= sidecar::kWatching;
   if (tracks && client.protocol == resp::Protocol::kResp3) status |= sidecar::kCaching;
   if (client.reply_mode != ReplyMode::kOn) status |= sidecar::kSilent;
   if (pinned_ || listens) status |= sidecar::kPinned;

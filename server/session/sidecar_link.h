@@ -79,6 +79,7 @@ class SidecarLink final : private ReplyFramer, private ReceiptWriter {
   std::string login_;        // the frame to send if the current command succeeds
   bool is_private_ = false;  // the current command's reply must stay out of the log
   bool pinned_ = false;
+  bool watched_at_close_ = false;
   bool settings_expire_ = false;  // one of them applies only to the next command
 };
 

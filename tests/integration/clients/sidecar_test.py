@@ -126,6 +126,15 @@ class OneNode(ClusterTestCase):
         self.assertEqual(self.proxy.metric("evicted_connections_total"), 1)
         self.assertEqual(self.client.call("PING"), "PONG")
 
+    def test_a_watch_is_not_forgotten_when_the_link_fails_during_a_script(self):
+        link, _ = self.client.pipeline([("CLIENT", "ID"), ("WATCH", "k")])
+        self.node.call("SET", "k", "theirs")
+        self.client.send("EVAL", "local stop = os.clock() + ARGV[1] while os.clock() < stop do end return redis.call('INCR', 'n')", 0, 0.3 * TIME_FACTOR)
+        until(lambda: b"cmd=eval" in self.node.call("CLIENT", "LIST", "ID", link), 10, "the script runs")
+        self.node.call("CLIENT", "KILL", "ID", link)
+        self.assertEqual(self.client.read(), 1)
+        self.assertEqual(self.client.pipeline([("MULTI",), ("SET", "k", "mine"), ("EXEC",)]), ["OK", "QUEUED", None])
+
     def test_a_closed_session_is_replaced(self):
         self.node.call("RAFT.SESSION", "CLOSE", *self.sessions())
         self.assertRegex(str(self.client.call("INCR", "a")), "^UNKNOWN|^1$")
