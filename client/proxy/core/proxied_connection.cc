@@ -213,7 +213,7 @@ bool ProxiedConnection::lacks_login() const {
 void ProxiedConnection::read_client() {
   while (!finished_ && !from_client.empty() && requests_.size() < kPipelineMax &&
          request_bytes_ < kPipelineBytesMax) {
-    if (draining_ && !(requests_.empty() && in_transaction())) return;
+    if (cuts_pipeline() && !(requests_.empty() && in_transaction())) return;
     // An unanswered request may be a login.
     const bool strict = lacks_login() && requests_.empty();
     if (std::exchange(parser_is_strict_, strict) != strict) {
@@ -307,7 +307,8 @@ void ProxiedConnection::finish_if_done() {
     finished_ |= in_doubt_ == 0;
     if (link_ == Link::kServing) drop_link();
   }
-  finished_ |= draining_ && requests_.empty() && !in_transaction();
+  finished_ |= draining_ && requests_.empty() && !in_transaction() &&
+               (from_client.empty() || cuts_pipeline());
   if (!finished_) return;
   drop_link();
   from_client.clear();
@@ -316,6 +317,14 @@ void ProxiedConnection::finish_if_done() {
 void ProxiedConnection::finish_unresumable() {
   ++context_.counters.unresumable;
   finished_ = true;
+}
+
+// Some clients resend a whole pipeline if only a part of it was answered. The wait is limited,
+// because concurrent calls that share a connection may never leave a gap.
+void ProxiedConnection::drain() {
+  constexpr uint64_t kPipelineGraceMs = 4000;
+  draining_ = true;
+  cut_pipeline_at_ms_ = context_.now_ms + kPipelineGraceMs;
 }
 
 void ProxiedConnection::abort() {

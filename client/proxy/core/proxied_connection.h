@@ -60,8 +60,8 @@ class ProxiedConnection {
   // Also call this when the route has changed, and several times a second.
   void advance();
   void on_client_eof() { client_eof_ = true; }
-  // Ends the connection as soon as no request is in doubt and no transaction is open.
-  void drain() { draining_ = true; }
+  // Ends the connection as soon as its pipeline is answered and no transaction is open.
+  void drain();
   // Ends the connection now. Unanswered requests get errors.
   void abort();
   // Call this before the last take_acknowledgement().
@@ -109,6 +109,7 @@ class ProxiedConnection {
   bool has(resp::sidecar::Status bit) const { return (status_ & bit) != 0; }
   bool in_transaction() const;
   bool lacks_login() const;
+  bool cuts_pipeline() const { return draining_ && context_.now_ms >= cut_pipeline_at_ms_; }
 
   ProxyContext& context_;
   const uint64_t id_;
@@ -117,6 +118,7 @@ class ProxiedConnection {
   bool needs_login_ = false;
   bool client_eof_ = false;
   bool draining_ = false;
+  uint64_t cut_pipeline_at_ms_ = 0;
   bool finished_ = false;
 
   std::deque<std::string> requests_;  // that have no reply yet

@@ -152,6 +152,16 @@ class OneNode(ClusterTestCase):
         self.assertEqual(self.proxy.process.wait(20), 0)
         self.assertEqual((self.sessions(), os.path.exists(self.path)), ([], False))
 
+    def test_a_shutdown_lets_a_pipeline_finish(self):
+        self.node.call("CLIENT", "PAUSE", 60_000, "WRITE")
+        self.client.send_raw(encode("INCR", "n") * 2000)
+        wait_blocked(self.node, 1)
+        self.proxy.process.terminate()
+        until(lambda: self.proxy.get("/readyz")[0] == 503, 10, "the proxy is shutting down")
+        self.node.call("CLIENT", "UNPAUSE")
+        self.assertEqual([self.client.read() for _ in range(2000)], list(range(1, 2001)))
+        self.assertEqual(self.proxy.process.wait(20), 0)
+
     def test_only_the_socket_of_a_dead_proxy_is_replaced(self):
         self.assertIn("Address already in use", self.cluster.run_cli("proxy", "--listen", self.path).stderr)
         self.client.call("INCR", "n")
