@@ -58,6 +58,22 @@ void LeaderFinder::tick() {
     node->channel.check_timeout();
     if (!node->channel.busy() && node->channel.elapsed_ms() >= poll_interval_ms(*node)) poll(node);
   }
+  check_new_links();
+}
+
+// The polling connections outlive a revoked password or an expired certificate, so only a new
+// connection shows whether clients can be served.
+void LeaderFinder::check_new_links() {
+  probe_.check_timeout();
+  if (!route_.reachable || probe_.busy() || probe_.elapsed_ms() < kSlowRetryMs) return;
+  if (!std::exchange(environment_.context.attach_failed, false) && !new_links_fail_) return;
+  probe_.ask(leader_, resp::sidecar::request_of("RAFT.PROXY", "LEADER"),
+             [this](const Result<std::string>& reply) {
+               if (!reply && !new_links_fail_)
+                 environment_.plan.log("new connections to the leader fail: " + reply.error().text);
+               new_links_fail_ = !reply;
+               probe_.reset();
+             });
 }
 
 uint64_t LeaderFinder::poll_interval_ms(const Node& node) const {
@@ -137,6 +153,8 @@ void LeaderFinder::follow(const Node& node, uint64_t term) {
   const bool moves = node.target.address != leader_.address;
   if (term != route_.term || (moves && !route_.reachable)) {
     ++route_.epoch;
+    probe_.reset();
+    new_links_fail_ = false;
     environment_.plan.log(
         fmt::format("the leader is {} (term {})", node.target.address.to_string(), term));
   } else if (moves && !node.is_member) {

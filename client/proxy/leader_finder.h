@@ -19,6 +19,8 @@ class LeaderFinder {
   const Target& leader() const { return leader_; }
   // Why a node has refused the proxy, if retrying will not help; else empty.
   const std::string& refusal() const { return refusal_; }
+  // True if new connections to the leader fail, even though existing ones may work.
+  bool new_links_fail() const { return new_links_fail_; }
 
  private:
   struct Node {
@@ -40,6 +42,7 @@ class LeaderFinder {
   Node& add(const Address& address);
   uint64_t poll_interval_ms(const Node& node) const;
   void poll(const std::shared_ptr<Node>& node);
+  void check_new_links();
   void on_status(Node& node, const std::string& line);
   void on_error(Node& node, const Error& error);
   void follow(const Node& node, uint64_t term);
@@ -52,6 +55,8 @@ class LeaderFinder {
   std::string shard_id_;
   uint64_t confirmed_at_ms_;  // when the leader last answered
   std::string refusal_;
+  NodeChannel probe_{environment_};
+  bool new_links_fail_ = false;
 };
 
 }  // namespace raftkv::client::proxy

@@ -63,6 +63,7 @@ class Proxy {
   std::string_view why_not_ready() const {
     if (abort_at_ms_ != 0) return "the proxy is shutting down";
     if (!environment_.context.route.reachable) return "no leader is reachable";
+    if (finder_.new_links_fail()) return "new connections to the leader fail; see the proxy's log";
     return environment_.context.route.session == 0 ? "the proxy has no session" : "";
   }
 

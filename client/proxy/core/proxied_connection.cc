@@ -88,6 +88,7 @@ void ProxiedConnection::drop_link() {
   from_leader.clear();
   to_leader.clear();
   if (dropped == Link::kNone || finished_) return;
+  context_.attach_failed |= dropped == Link::kAttaching;
   next_login_.reset();
   next_settings_.reset();
   context_.link_lost_at_ms = context_.now_ms;

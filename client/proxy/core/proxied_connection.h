@@ -42,6 +42,7 @@ struct ProxyContext {
   resp::ParserLimits limits{};
   uint64_t now_ms = 0;           // monotonic
   uint64_t link_lost_at_ms = 0;  // a hint that the leader may have changed
+  bool attach_failed = false;    // a hint that the leader may refuse new links
   Route route{};
   Counters counters{};
 };

@@ -182,6 +182,18 @@ class Access(unittest.TestCase):
             self.expect_refusal(cluster, "must be a loopback address", host="0.0.0.0")
             self.expect_refusal(cluster, "requires cluster version 3")
 
+    def test_a_proxy_whose_password_was_revoked_is_not_ready(self):
+        with Cluster(1, password="old") as cluster:
+            cluster.call("ACL", "SETUSER", "sidecar", "on", ">old", "+raft.session")
+            with Sidecar(cluster, "--user", "sidecar") as proxy, proxy.connect() as client:
+                cluster.call("ACL", "SETUSER", "sidecar", "<old", ">new")
+                client.send("AUTH", "old")
+                until(lambda: proxy.get("/readyz")[0] == 503, 10, "the proxy is not ready")
+                self.assertIn("WRONGPASS", proxy.output())
+                cluster.call("ACL", "SETUSER", "sidecar", ">old")
+                self.assertEqual(client.read(), "OK")
+                until(lambda: proxy.get("/readyz")[0] == 200, 10, "the proxy is ready again")
+
     def test_the_documented_user_works_over_tls_and_clients_do_not_inherit_it(self):
         authority = Authority(self.enterContext(tempfile.TemporaryDirectory()))
         pair = authority.issue("app")
