@@ -40,8 +40,9 @@ uint8_t status_after_failure(uint8_t status, std::string_view request) {
   if (same_word(name, "watch")) return status | sidecar::kWatching;
   if (is_one_of(name, {"exec", "discard"}) && (status & sidecar::kInMulti) != 0)
     return status & ~(sidecar::kInMulti | sidecar::kMultiFailed | sidecar::kWatching);
-  // Later commands of a pipeline must not run as the wrong user, or in the wrong database.
-  if (is_one_of(name, {"auth", "hello", "select", "reset", "client", "quit"}))
+  // Later commands of a pipeline must not run as the wrong user, or in the wrong database. Nor
+  // must the body of an HTTP request, which a web page can make a browser send.
+  if (is_one_of(name, {"auth", "hello", "select", "reset", "client", "quit", "post", "host:"}))
     return status | sidecar::kPinned;
   return status;
 }

@@ -66,6 +66,10 @@ class Failovers(unittest.TestCase):
             self.assertRegex(client.call("INCR", "n"), "^CLUSTERDOWN")
             self.assertEqual([proxy.get(path)[0] for path in ("/livez", "/readyz", "/other")], [200, 503, 404])
             self.assertEqual(proxy.metric("unknown_outcomes_total"), 1)
+            with proxy.connect() as browser:
+                browser.send_raw(b"POST / HTTP/1.1\r\n")
+                self.assertRegex(browser.read(), "^CLUSTERDOWN")
+                self.assertTrue(browser.closed_within(2 * TIME_FACTOR))
             cluster.nodes[0].kill()
             cluster.nodes[0].start()
             until(lambda: proxy.get("/readyz")[0] == 200, 20, "the proxy is ready again")
