@@ -323,6 +323,7 @@ void SidecarLink::write_receipt(Item& item) {
   const bool answered = (context_.client.last_command->flags & kBlocking) == 0 ||
                         !BlockedCommand::found_nothing(item);
   if (answered) frames += reply_for_receipt(item);
+  if (item.stopped()) return;
   const uint64_t end = next_ + (answered ? 1 : 0);
   if (!item.log_proxy_record({.session = session_,
                               .connection = connection_,
@@ -343,10 +344,14 @@ std::string SidecarLink::reply_for_receipt(Item& item) const {
   const bool silent = context_.replies.silent();
   const std::string settings = changed_settings();
   const size_t size = settings.size() + (silent ? 0 : item.reply().size());
-  const bool fits =
-      size <= kAlwaysStoredReplyBytes ||
-      (replica.state().once().receipt_bytes() + size <= receipt_bytes_max() / 4 * 3 &&
-       item.records().size() + size <= replica.options().command_bytes_max + kWindowBytesMax);
+  const bool fits_entry =
+      item.records().size() + size <= replica.options().command_bytes_max + kWindowBytesMax;
+  const bool fits_table =
+      replica.state().once().receipt_bytes() + size <= receipt_bytes_max() / 4 * 3;
+  const bool fits = size <= kAlwaysStoredReplyBytes || (fits_entry && fits_table);
+  // Back-pressure: this error undoes the write and ends the link, and the proxy retries.
+  if (!fits && fits_entry && size <= receipt_bytes_max() / 2)
+    item.stop("CLUSTERDOWN other receipts must be acknowledged first");
   const uint8_t detail = status() | sidecar::kStored;
   if (!fits) {
     return sidecar::encode_frame(FrameKind::kReply, silent ? "" : kReplyNotStored,

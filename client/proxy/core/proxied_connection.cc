@@ -17,6 +17,8 @@ constexpr size_t kUnreadReplyBytesMax = size_t{16} << 20;
 constexpr size_t kUnreadBytesBeforeLoginMax = size_t{256} << 10;
 constexpr uint64_t kRetryDelayMinMs = 10;
 constexpr uint64_t kRetryDelayMaxMs = 1000;
+// How long a pop may be delayed, as by CLIENT PAUSE, after its client has stopped sending.
+constexpr uint64_t kOrphanedPopMs = 500;
 // A longer gap between two calls means that the proxy itself was suspended.
 constexpr uint64_t kClockStepMaxMs = 1000;
 
@@ -31,11 +33,20 @@ bool is_one_of(std::string_view name, std::initializer_list<std::string_view> na
   return std::ranges::any_of(names, [name](std::string_view one) { return same_word(name, one); });
 }
 
+std::string_view command_name(std::string_view multibulk_request) {
+  resp::RequestParser parser;
+  parser.parse(multibulk_request);
+  return parser.args().front();
+}
+
+bool is_blocking_pop(std::string_view request) {
+  return is_one_of(command_name(request), {"blpop", "brpop", "blmpop", "blmove", "brpoplpush",
+                                           "bzpopmin", "bzpopmax", "bzmpop", "xreadgroup"});
+}
+
 // The status that the client may assume after a request that the proxy has failed itself.
 uint8_t status_after_failure(uint8_t status, std::string_view request) {
-  resp::RequestParser parser;
-  parser.parse(request);
-  const std::string_view name = parser.args().front();
+  const std::string_view name = command_name(request);
   if (same_word(name, "multi")) return status | sidecar::kInMulti;
   if (same_word(name, "watch")) return status | sidecar::kWatching;
   if (is_one_of(name, {"exec", "discard"}) && (status & sidecar::kInMulti) != 0)
@@ -304,6 +315,8 @@ void ProxiedConnection::finish_if_done() {
   // A client that has left must not pop an element, whether now or after an outage.
   const bool interrupted = !has_link() && (in_doubt_ != 0 || !route_.reachable);
   finished_ |= client_eof_ && (requests_.empty() || blocked_since_ms_ || interrupted);
+  finished_ |= client_eof_ && stalled_ms_ >= kOrphanedPopMs &&
+               std::ranges::any_of(requests_, is_blocking_pop);
   if (draining_ && blocked_since_ms_) {
     // The next link cancels the command, or recovers the element that it has just taken.
     finished_ |= in_doubt_ == 0;

@@ -139,6 +139,19 @@ class OneNode(ClusterTestCase):
         self.assertEqual(self.client.read(), 1)
         self.assertEqual(self.client.pipeline([("MULTI",), ("SET", "k", "mine"), ("EXEC",)]), ["OK", "QUEUED", None])
 
+    def test_a_backup_with_receipts_can_be_restored(self):
+        archive, dump = self.path + ".archive", self.path + ".rdb"
+        for key in ("in-snapshot", "in-log"):
+            self.client.call("INCR", key)
+            self.proxy.kill()
+            done = self.cluster.run_cli("backup", "--to", archive)
+            self.assertEqual(done.returncode, 0, done.stderr)
+            self.proxy.start()
+            self.client = self.enterContext(self.proxy.connect())
+        done = self.cluster.run_cli("restore", archive, "--out", dump)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertIn(b"in-log", pathlib.Path(dump).read_bytes())
+
     def test_a_closed_session_is_replaced(self):
         self.node.call("RAFT.SESSION", "CLOSE", *self.sessions())
         self.assertRegex(str(self.client.call("INCR", "a")), "^UNKNOWN|^1$")

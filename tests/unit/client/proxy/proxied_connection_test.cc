@@ -313,6 +313,31 @@ TEST_F(Sidecar, AClosedConnectionIsFenced) {
   EXPECT_EQ(client.call("LLEN q"), ":1\r\n");
 }
 
+TEST_F(Sidecar, OnlyADelayedPopIsAbandonedWhenItsClientStopsSending) {
+  node.replica().pause().hold_all(UINT64_MAX);
+  for (const bool pops : {false, true}) {
+    reconnect();
+    connection->on_client_eof();
+    call(pops ? "BLPOP q 0" : "INCR n");
+    context.now_ms += 500;
+    call();
+    EXPECT_EQ(connection->finished(), pops);
+  }
+}
+
+TEST_F(Sidecar, ARecoveredWriteHasOneChangeEvent) {
+  ASSERT_EQ(client.call("RAFT.CHANGES SET s"), "+OK\r\n");
+  const int before = std::stoi(client.call("XLEN s").substr(1));
+  lose_replies_to("INCR n");
+  EXPECT_EQ(call("XLEN s"), fmt::format(":1\r\n:{}\r\n", before + 1));
+}
+
+TEST_F(Sidecar, RepliesAreRecoveredOnAFullDisk) {
+  lose_replies_to("INCR n");
+  node.fill_disk(true);
+  EXPECT_THAT(call("GET n\nINCR n"), StartsWith(":1\r\n$1\r\n1\r\n-MISCONF"));
+}
+
 TEST_F(Sidecar, AfterTheTimeoutOnlySentCommandsAreUnknown) {
   lose_replies_to("INCR n");
   EXPECT_THAT(wait_without_leader("INCR n"), MatchesRegex("-UNKNOWN .*\n-CLUSTERDOWN .*"));
@@ -438,6 +463,22 @@ TEST_F(SidecarWithSmallTable, AReplyThatDoesNotFitIsUnknownOnlyIfItIsLost) {
   EXPECT_THAT(call("LPOP q"), HasSubstr(job));
   lose_replies_to("LPOP q");
   EXPECT_THAT(call("LLEN q"), MatchesRegex("-UNKNOWN the command was executed.*:1\r\n"));
+}
+
+TEST_F(SidecarWithSmallTable, APopWaitsUntilItsReplyCanBeStored) {
+  const std::string job(4000, 'j');
+  client.call("RPUSH q " + job);
+  call("LPOP q");
+  const uint64_t unacknowledged = id;
+  reconnect();
+  call("BLPOP q 0");
+  client.call("RPUSH q " + job);
+  cut();
+  EXPECT_EQ(call(), "");
+  EXPECT_EQ(client.call("LLEN q"), ":1\r\n");
+  renew(fmt::format("{} 1", unacknowledged));
+  context.now_ms += 1000;
+  EXPECT_THAT(call(), HasSubstr(job));
 }
 
 TEST_F(SidecarWithSmallTable, APipelineSlowsDownAndOnlyAFullTableRefusesWrites) {
