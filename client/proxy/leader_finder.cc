@@ -25,8 +25,9 @@ std::string explain_refusal(const std::string& error) {
   }
   if (!error.starts_with("ERR unknown command")) return {};
   return fmt::format(
-      "the sidecar proxy requires cluster version {}, which this server does not support; upgrade "
-      "all nodes and run 'raftkv-cli upgrade finish'",
+      "the sidecar proxy requires cluster version {}, which this server does not support; check "
+      "that this is the client port of a RaftKV node, or upgrade all nodes and run 'raftkv-cli "
+      "upgrade finish'",
       resp::sidecar::kClusterVersion);
 }
 
@@ -155,10 +156,12 @@ void LeaderFinder::follow(const Node& node, uint64_t term) {
     ++route_.epoch;
     probe_.reset();
     new_links_fail_ = false;
-    environment_.plan.log(
-        fmt::format("the leader is {} (term {})", node.target.address.to_string(), term));
   } else if (moves && !node.is_member) {
     return;
+  }
+  if (moves || term != route_.term) {
+    environment_.plan.log(fmt::format("the leader is reached at {} (term {})",
+                                      node.target.address.to_string(), term));
   }
   if (term < route_.term) route_.session = 0;
   leader_ = node.target;

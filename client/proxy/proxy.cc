@@ -123,7 +123,7 @@ Result<> run_proxy(const ProxyPlan& plan) {
   Descriptor http = RAFTKV_TRY(plan.http ? open_listener(*plan.http, "") : Result<Descriptor>());
   Descriptor listener = RAFTKV_TRY(open_listener(plan.listen, plan.listen_path));
   for (const int number : {SIGTERM, SIGINT}) std::signal(number, [](int) { stop_requested = 1; });
-  std::signal(SIGPIPE, SIG_IGN);
+  for (const int number : {SIGHUP, SIGPIPE}) std::signal(number, SIG_IGN);
 
   uv_loop_t loop;
   if (const int error = uv_loop_init(&loop))
@@ -132,6 +132,7 @@ Result<> run_proxy(const ProxyPlan& plan) {
   uv_timer_init(&loop, &timer);
   Environment environment{&loop, plan, make_context(plan)};
   environment.read_clock();
+  plan.log("waiting for a leader");
   Result<> result = Proxy(environment, std::move(listener), std::move(http)).run(timer);
   uv_close(reinterpret_cast<uv_handle_t*>(&timer), nullptr);
   uv_run(&loop, UV_RUN_DEFAULT);

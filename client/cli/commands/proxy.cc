@@ -13,7 +13,7 @@ class ProxyCommand : public CliCommand {
  public:
   void declare(Flags& flags) override {
     flags.required_text("listen", &listen_,
-                        "a loopback address such as 127.0.0.1:6380, or the path of a Unix socket");
+                        "a loopback address such as 127.0.0.1:6400, or the path of a Unix socket");
     flags.text("http", &http_,
                "serve /livez, /readyz and /metrics at this address, without a login");
     flags.number("outcome_timeout_ms", &outcome_timeout_ms_, 100, 86'400'000,
@@ -51,7 +51,7 @@ class ProxyCommand : public CliCommand {
       plan.listen = *address;
     } else {
       return std::unexpected(fmt::format(
-          "--listen must be a loopback address such as 127.0.0.1:6380, or a path with a '/', not "
+          "--listen must be a loopback address such as 127.0.0.1:6400, or a path with a '/', not "
           "'{}'. Run one proxy on each machine or in each pod",
           listen_));
     }

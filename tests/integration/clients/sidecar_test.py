@@ -5,6 +5,7 @@ import contextlib
 import os
 import pathlib
 import re
+import signal
 import socket
 import tempfile
 import threading
@@ -23,8 +24,9 @@ def wait_blocked(node, count):
 
 class Failovers(unittest.TestCase):
     def test_clients_notice_no_transfer_crash_or_freeze(self):
-        with Cluster(3) as cluster, contextlib.ExitStack() as stack:
-            proxy = stack.enter_context(Sidecar(cluster, nodes=f"localhost:{cluster.wait_leader().port}"))
+        with Cluster(3, single=True) as cluster, contextlib.ExitStack() as stack:
+            # Even a follower's standalone port is enough to discover the members.
+            proxy = stack.enter_context(Sidecar(cluster, nodes=f"localhost:{cluster.followers()[0].single_port}"))
             writer, worker, subscriber = (stack.enter_context(proxy.connect()) for _ in range(3))
             worker.send("BLPOP", "jobs", 0)
             subscriber.call("SUBSCRIBE", "news")
@@ -158,6 +160,7 @@ class OneNode(ClusterTestCase):
         self.assertEqual(self.client.call("INCR", "b"), 1)
 
     def test_a_shutdown_lets_a_transaction_finish_and_closes_the_session(self):
+        self.proxy.process.send_signal(signal.SIGHUP)  # ignored, as by Redis
         self.client.pipeline([("MULTI",), ("INCR", "n")])
         with self.proxy.connect() as worker:
             worker.send("BLPOP", "q", 0)
