@@ -240,7 +240,8 @@ Result<ShardAdmin*> ClusterAdmin::serving(uint32_t number) {
   if (listed && (phase == ShardPhase::kServing || alone)) return &*shard;
   if (shard->record().replaced) {
     return shard->error(
-        "is not serving: these nodes were replaced or removed. Point --nodes at an active shard");
+        "is not serving: these nodes were replaced, removed, superseded or reverted to old data. "
+        "Run 'raftkv-cli doctor', or point --nodes at an active shard");
   }
   if (!listed && phase == ShardPhase::kServing)
     return shard->error("is not serving: its nodes now belong to a different Raft group");

@@ -350,11 +350,14 @@ std::string describe_predecessors(const Predecessors& all) {
     text += fmt::format(
         "Any running shard of cluster {:.8} (peer address {}) {}.\n", id, peer.to_string(),
         all.supersedes(id) ? "stops serving once it has contact with this cluster"
-                           : "keeps serving, because --supersede was not specified");
+                           : "keeps serving, because this cluster does not supersede it");
   }
   if (text.empty()) return text;
+  text += std::ranges::any_of(all.nodes, &Predecessors::Node::superseded)
+              ? "Never use --supersede in a drill. Stop"
+              : "Unless this is a drill, stop";
   return text +
-         "Unless this is a drill, stop all old nodes. Other clusters, such as an earlier restore "
+         " the nodes that this cluster replaces. Other clusters, such as an earlier restore "
          "of the same backup, may go unnoticed unless you name them with --predecessor.\n";
 }
 

@@ -149,7 +149,7 @@ Result<Topology> read_predecessor(const std::string& text, std::chrono::millisec
     topology = RAFTKV_TRY(ShardAdmin::open(addresses, timeout)).record().topology;
   }
   if (!topology.cluster_id.empty()) return topology;
-  return std::unexpected(text + " does not belong to a sharded cluster; stop its nodes yourself");
+  return std::unexpected("it does not belong to a sharded cluster; stop its nodes yourself");
 }
 
 // A command that takes one address for each of several shards.
@@ -209,8 +209,10 @@ class ShardsJoinCommand : public CliCommand {
     const std::chrono::milliseconds timeout = common.timeout();
     for (const std::string& text : predecessors_) {
       const auto topology = read_predecessor(text, timeout);
-      if (!topology)
-        return finish(std::unexpected("--predecessor: " + topology.error().text), kExitFailed);
+      if (!topology) {
+        return finish(std::unexpected("--predecessor " + text + ": " + topology.error().text),
+                      kExitFailed);
+      }
       options_.predecessors.push_back(*topology);
     }
     std::vector<ShardAdmin> groups;

@@ -77,8 +77,9 @@ std::string ShardState::down_error() const {
     case ShardPhase::kDetached:
       if (record_.replaced) {
         return fmt::format(
-            "CLUSTERDOWN shard {} was replaced, removed or reverted to old data, so this node is "
-            "no longer part of the cluster; connect to another shard, or run 'raftkv-cli doctor'",
+            "CLUSTERDOWN shard {} was replaced, removed, superseded or reverted to old data, so "
+            "this node is no longer part of the cluster; connect to another shard, or run "
+            "'raftkv-cli doctor'",
             number());
       }
       return fmt::format(

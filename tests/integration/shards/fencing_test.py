@@ -31,6 +31,23 @@ class Conflicts(RunbookTestCase):
         self.shards.update(production)
         self.assert_recovered()
 
+    def test_switching_back_to_a_superseded_cluster_stops_its_successor(self):
+        self.start(2)
+        self.write(b"first")
+        self.back_up()
+        original = dict(self.shards)
+        for number in original:
+            self.sharded.start_shard(number, [self.restore(number)])
+        restored = dict(self.shards)
+        for winner, loser in ((restored, original), (original, restored)):
+            self.shards.update(winner)
+            self.change(f"create --supersede --predecessor {loser[1].node_list}", 1, 2)
+            for group in loser.values():
+                self.await_detached(group)
+        self.assert_recovered()
+        self.refused(f"shards --nodes {restored[1].node_list}", "superseded")
+        self.refused(f"shards create --predecessor missing.rdb {self.sharded.address_of(1)}", "missing.rdb: No such file")
+
     def test_a_drill_with_its_own_secret_does_not_disturb_production(self):
         self.start(2)
         self.write(b"first")
