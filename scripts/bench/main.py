@@ -8,7 +8,7 @@ import shutil
 import signal
 import sys
 
-from scripts.bench import containers, cost, disk, features, hit_rate, instructions, round_trips, shards, snapshot, steady, table, waits
+from scripts.bench import containers, cost, disk, features, hit_rate, instructions, round_trips, shards, sidecar, snapshot, steady, table, waits
 from tests.harness.cluster import BUILD_DIR
 
 COMMANDS = {
@@ -19,6 +19,7 @@ COMMANDS = {
     "types": containers.speed,
     "memory": containers.memory,
     "proxy": features.proxy,
+    "sidecar": sidecar.run,
     "security": features.security,
     "backup": features.backup,
     "changes": features.changes,
@@ -92,6 +93,7 @@ OPTIONS = {
     "value_bytes": (positive(int), "N", "the size of a value"),
     "requests": (positive(int), "N", "how many requests are counted for each row; a pipeline is one request"),
     "profiles": (str, "FOLDER", "also save the profile of each row, for callgrind_annotate"),
+    "kills": (positive(int), "N", "how often the leader is killed"),
     "reads": (positive(int), "N", "how many reads each server gets"),
     "writes": (positive(int), "N", "how many writes the cluster gets"),
 }

@@ -78,6 +78,11 @@ class Bench(unittest.TestCase):
         for row in rows:
             self.assertGreater(min(map(float, row[1:4])), 0, row)
 
+    def test_the_sidecar_proxy_is_measured(self):
+        table = self.bench("sidecar", "--loads", "^SET c50$", "--rounds", 1, "--seconds", 0.02, "--keys", 1000, "--kills", 1, "--dir", self.folder)
+        for row in ("kill -9, ms", "idle connections, MB", "SET c50"):
+            self.assertRegex(table, rf"{row} \| [1-9]")
+
     def test_a_wrong_server_flag_is_reported_without_a_traceback(self):
         said = self.bench("--delays_ms", 0, "--dir", self.folder, "--", "--bogus", code=1)
         self.assertIn("unknown flag --bogus", said)
