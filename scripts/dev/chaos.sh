@@ -2,7 +2,7 @@
 # Runs a cluster of real processes under load, injects faults, and then checks the replies that clients got.
 #
 #   scripts/dev/chaos.sh [--minutes M] [--nodes 5] [--faults LIST] [--seed S] [--dir DIR] [--netns]
-#                    [--eviction] [--secure] [--backup] [--shards] [--no_witness] [--tsan] [--keep] [-- server flags]
+#                    [--eviction] [--secure] [--backup] [--shards] [--sidecar] [--no_witness] [--tsan] [--keep] [-- server flags]
 #
 #   --minutes M     minutes of load with faults; default 2
 #   --faults LIST   some of kill,pause,partition,slow,disk,slow_disk,members,clock,transfer,rolling; default all. disk
@@ -16,6 +16,7 @@
 #   --backup        an archiver runs, and 20 restores must have the digests that the cluster had
 #   --shards        shards of three nodes are added, rebalanced and removed meanwhile. The faults are then
 #                   kill,pause,partition,slow,transfer,rolling,mover,mover_apart,apart,password,replace,backup
+#   --sidecar       clients connect through sidecar proxies. An error, a lost connection or a repeated write fails the run
 #   --no_witness    no change streams; by default they report all keys, and are compared with the history
 #   --tsan          build and run the programs with ThreadSanitizer; the servers use I/O threads
 #   --upgrade_from P  begin with the server P, and upgrade from it: see upgrade.sh

@@ -24,7 +24,7 @@ from tests.chaos.monitor import Monitor
 from tests.chaos.standalone_port import apart, longest_wait
 from tests.chaos.upgrade import Upgrade
 from tests.chaos.witness import STREAM_MIB, Witness
-from tests.chaos import login, schedule, shards
+from tests.chaos import login, schedule, shards, sidecars
 from tests.harness.archiver import Archiver, Digests, wrong_restores
 
 KINDS = {
@@ -108,7 +108,8 @@ class Run:
             try:
                 kinds = self.available(arena)
                 with self.archived(cluster) if options.backup else contextlib.nullcontext():
-                    self.run_load(arena, kinds)
+                    with sidecars.running(self, cluster) if options.sidecar else contextlib.nullcontext() as proxies:
+                        self.run_load(arena, kinds, proxies)
             except Exception as error:
                 self.ended_early(error)
             finally:
@@ -156,14 +157,14 @@ class Run:
                 self.say(f"no fault '{name}': {reason}")
         return kinds
 
-    def run_load(self, arena, kinds):
+    def run_load(self, arena, kinds, proxies):
         options = self.options
         seconds = math.ceil(options.minutes * 60)
         steps = schedule.draw(options.seed, max(1.0, seconds - WARM_UP_S - LAST_S), kinds) if kinds else []
         with open(os.path.join(self.folder, "schedule.json"), "w") as file:
             json.dump([step.described() for step in steps], file, indent=1)
         self.witness.start(arena.cluster)
-        load = Load(arena.cluster, os.path.join(self.folder, "histories"), options.seed, seconds, options.eviction)
+        load = Load(arena.cluster, os.path.join(self.folder, "histories"), options.seed, seconds, options.eviction, sidecars=proxies)
         begin_ns, end = time.monotonic_ns(), time.monotonic() + seconds
         upgrade = options.upgrade_from and Upgrade(lambda: [arena], self.log_fault, lambda: self.witness.start(arena.cluster))
         try:
@@ -183,7 +184,10 @@ class Run:
             self.operations = load.operations()
         self.gap = longest_write_gap(self.operations, begin_ns, int(end * 1e9))
         if options.one_address:
-            self.judge_waits(arena, int(end * 1e9))
+            cuts = apart(arena.cluster.learner, arena.monitor.reigns, arena.cluster.network.changes)
+            self.judge_waits(cuts, int(end * 1e9), BACK_WITHIN_S)
+        if options.sidecar:
+            self.judge_waits([], int(end * 1e9), sidecars.BACK_WITHIN_S)
         arena.cluster.take_members()
         took = wait_progress(arena.cluster)
         self.say(f"all healed; the cluster went on within {took:.2f} s")
@@ -199,12 +203,11 @@ class Run:
         index = compare_digests(arena.cluster, self.problems)
         self.say(f"they have compared digests themselves, the last time behind index {index}")
 
-    def judge_waits(self, arena, end_ns):
-        cuts = apart(arena.cluster.learner, arena.monitor.reigns, arena.cluster.network.changes)
+    def judge_waits(self, cuts, end_ns, limit_s):
         waited, client = longest_wait(self.operations, cuts, end_ns)
         text = f"client {client} waited for {waited / 1e6:.0f} ms while the leader served others"
         self.say(f"with one address: {text}, the longest time")
-        if waited > BACK_WITHIN_S * TIME_FACTOR * 1e9:
+        if waited > limit_s * TIME_FACTOR * 1e9:
             self.fail("not served", text)
 
     def run_step(self, arena, step, end, load):
@@ -263,6 +266,8 @@ class Run:
                     file.write(json.dumps(line) + "\n")
         shifts = ClockShifts(self.clock_shifts)
         found, holdings = check_all(operations, shifts, self.filled_disks, self.options.eviction)
+        if self.options.sidecar:
+            sidecars.check_hidden(operations, found, self.filled_disks)
         self.problems.found += found.found
         self.problems.counts.update(found.counts)
         if not operations:
@@ -323,6 +328,7 @@ def parse(arguments):
     parser.add_argument(
         "--one_address", action="store_true", help="only clients that know one address: the single port of a learner"
     )
+    parser.add_argument("--sidecar", action="store_true", help="clients use sidecar proxies, and tolerate no error")
     parser.add_argument("--eviction", action="store_true", help="a small maxmemory, and keys that are evicted")
     parser.add_argument("--secure", action="store_true", help="clients need TLS, and a user with key patterns")
     parser.add_argument("--backup", action="store_true", help="an archiver runs, and restores are compared")
@@ -341,6 +347,9 @@ def parse(arguments):
     for name in ("netns", "one_address", "eviction"):
         if options.shards and getattr(options, name):
             parser.error(f"--shards does not work with --{name}")
+    for name in ("shards", "one_address", "eviction", "upgrade_from"):
+        if options.sidecar and getattr(options, name):
+            parser.error(f"--sidecar does not work with --{name}")
     if options.secure and options.netns:
         parser.error("--secure does not work with --netns")
     if not 3 <= options.nodes <= 9:
@@ -371,7 +380,7 @@ def prepare_folder(options):
 def command_line(options):
     words = ["scripts/dev/chaos.sh", "--seed", str(options.seed), "--minutes", f"{options.minutes:g}"]
     words += ["--nodes", str(options.nodes), "--faults", ",".join(options.faults)]
-    toggles = ("shards", "netns", "one_address", "eviction", "secure", "backup", "no_witness")
+    toggles = ("shards", "sidecar", "netns", "one_address", "eviction", "secure", "backup", "no_witness")
     words += [f"--{name}" for name in toggles if getattr(options, name)]
     if options.upgrade_from:
         words += ["--upgrade_from", options.upgrade_from]

@@ -12,6 +12,7 @@ from tests.chaos.chaos import KINDS
 from tests.chaos.checks import FINAL_CLIENT, ClockShifts, Problems, check_all
 from tests.chaos.shards_backup import compare_restored, keys_of, served_by
 from tests.chaos.shards_passwords import INTRUSION, Ledger
+from tests.chaos.sidecars import check_hidden
 from tests.harness.cluster import Cluster, main
 from tests.harness.wire import ErrorReply
 from tests.chaos.standalone_port import apart, longest_wait
@@ -21,6 +22,7 @@ from tests.chaos import schedule
 
 SHORT_RUN = ("--minutes", "0.6", "--faults", "kill,pause,partition,transfer")
 SHORT_RUN_WITH_ONE_ADDRESS = ("--one_address", "--nodes", "3", "--minutes", "0.4", "--faults", "kill,partition")
+SHORT_RUN_WITH_SIDECARS = ("--sidecar", "--nodes", "3", "--minutes", "0.25", "--faults", "kill,pause,partition")
 SHORT_RUN_OF_PACKETS = ("--netns", "--minutes", "0.4", "--faults", "kill,partition,slow")
 MS = 1_000_000
 
@@ -179,6 +181,15 @@ class QuickChecks(unittest.TestCase):
         for error in ("ResponseError: MOVED 1 127.0.0.1:1", "ReplyError: CLUSTERDOWN no leader", "timed out"):
             self.assertEqual(found(error), set())
 
+    def test_a_client_of_a_sidecar_may_see_only_a_full_disk(self):
+        def found(full_disks=False, client=9, **outcome):
+            problems = Problems()
+            check_hidden(Story("reg:0:0").set("a", client=client, **outcome).operations, problems, full_disks)
+            return len(problems)
+
+        self.assertEqual([found(ok="unknown"), found(True, ok=False, error="CLUSTERDOWN"), found(ok=False, error="MISCONF")], [1, 1, 1])
+        self.assertEqual([found(), found(client=1, ok="unknown"), found(True, ok=False, error="MISCONF")], [0, 0, 0])
+
     def test_locks(self):
         self.assertEqual(self.found(Story("lock:0:0").lock(0, 100).lock(101, None).lock(750, None)), set())
         self.assertEqual(self.found(Story("lock:0:0").lock(0, None).lock(300, None)), {"two holders"})
@@ -293,6 +304,9 @@ class ShortRun(unittest.TestCase):
 
     def test_standalone_clients_are_served_whichever_node_leads(self):
         self.run_chaos(SHORT_RUN_WITH_ONE_ADDRESS)
+
+    def test_sidecar_proxies_hide_the_faults(self):
+        self.run_chaos(SHORT_RUN_WITH_SIDECARS)
 
     @unittest.skipIf(Router.unavailable() is not None, Router.unavailable())
     def test_a_cluster_survives_packet_loss(self):

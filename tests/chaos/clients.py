@@ -15,6 +15,7 @@ from tests.harness.node_clients import install_node_clients
 HERE = os.path.dirname(os.path.abspath(__file__))
 PYTHON = "/usr/bin/python3"
 EPOCH_MS = 3000
+DISTANT_EPOCHS = 100_000  # more than the longest run has
 KEYS = 3
 BUNDLED_CLIENTS = 10
 PAUSE_US = 12000
@@ -23,8 +24,9 @@ FOLLOWING_CLIENTS = 2  # in addition to those with one address
 
 
 class Load:
-    def __init__(self, cluster, folder, seed, seconds, eviction, shards=False):
-        """Starts clients of all kinds. If the cluster has a learner, most clients know only its address."""
+    def __init__(self, cluster, folder, seed, seconds, eviction, shards=False, sidecars=None):
+        """Starts clients of all kinds. If the cluster has a learner, most clients know only its address. `sidecars` are
+        the addresses of sidecar proxies, which most clients then use."""
         os.makedirs(folder, exist_ok=True)
         self.folder = folder
         self.paths = []
@@ -36,8 +38,11 @@ class Load:
         self.nodes = cluster.node_list
         self.single_ports = ",".join(f"{node.host}:{node.single_port}" for node in cluster.nodes)
         self.next_id = 1
+        self.environment = dict(os.environ)
         if shards:
             self._for_shards(len(self.nodes.split(",")))
+        elif sidecars:
+            self._through_sidecars(sidecars)
         elif cluster.learner is None:
             self._of_all_kinds(len(cluster.nodes))
         else:
@@ -68,6 +73,17 @@ class Load:
         for library in ("ioredis", "node-redis"):
             self._node(library, 5, nodes=address)
 
+    def _through_sidecars(self, addresses):
+        """The first few clients show when there is a leader. The others use the keys of distant epochs, because a write with an
+        unknown outcome could otherwise explain away one that a proxy has repeated."""
+        self._bundled(FOLLOWING_CLIENTS)
+        self.start_ns -= DISTANT_EPOCHS * EPOCH_MS * 1_000_000
+        self.environment.pop("RAFTKV_CACERT", None)  # TLS begins at the proxy
+        for address, library in zip(addresses, ("ioredis", "node-redis"), strict=True):
+            for _ in range(3):
+                self._redis_py("sidecar", nodes=address)
+            self._node(library, 5, nodes=address, sidecar=True)
+
     def _common(self, name, count, pause_us):
         path = os.path.join(self.folder, f"{name}-{self.next_id}.jsonl")
         self.paths.append(path)
@@ -89,7 +105,7 @@ class Load:
         log = open(os.path.join(self.folder, f"{name}-{len(self.processes)}.log"), "wb")
         with log:
             process = subprocess.Popen(
-                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, preexec_fn=die_with_parent, **more
+                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=self.environment, preexec_fn=die_with_parent, **more
             )
         self.processes.append((name, process))
 
@@ -104,11 +120,11 @@ class Load:
         arguments = [f"--{name}={value}" for name, value in settings.items()]
         self._run("redis-py", [PYTHON, "-B", "-m", "tests.chaos.load_redis_py", f"--mode={mode}", *arguments])
 
-    def _node(self, library, count, nodes=None):
+    def _node(self, library, count, nodes=None, sidecar=False):
         home = install_node_clients()
         shutil.copy(os.path.join(HERE, "load_node.js"), home)
         settings = self._common(library, count, SLOWER_PAUSE_US)
-        settings.update(clients=count, library=library, nodes=nodes or settings["nodes"])
+        settings.update(clients=count, library=library, sidecar=sidecar, nodes=nodes or settings["nodes"])
         self._run(library, ["node", os.path.join(home, "load_node.js"), json.dumps(settings)], cwd=home)
 
     def _askers(self, count, *flags, pause_us=PAUSE_US):

@@ -24,7 +24,7 @@ function generator(seed) {
 // A run with --secure.
 const {RAFTKV_CACERT: cacert, RAFTKV_USER: username, RAFTKV_PASSWORD: password} = process.env;
 const tls = cacert && {ca: fs.readFileSync(cacert)};
-const login = tls ? {username, password} : {};
+const login = username ? {username, password} : {};
 
 const addresses = settings.nodes.split(',').map((address) => {
   const [host, port] = address.split(':');
@@ -73,6 +73,12 @@ const libraries = {
 
 const {client, isReply, sendings} = libraries[settings.library]();
 client.on('error', () => {});
+if (settings.sidecar) {
+  client.on('reconnecting', () => {
+    console.error('the connection to the sidecar proxy was lost');
+    finish(1);
+  });
+}
 
 const DEFINITE = /^(MOVED|ASK|CLUSTERDOWN|TRYAGAIN|LOADING|READONLY|MASTERDOWN|NOREPLICAS) /;
 const NEVER_SENT = /enableOfflineQueue options is false|^Too many Cluster redirections/;
@@ -146,10 +152,10 @@ const until = now() + settings.seconds * 1e9;
 const workers = [];
 for (let i = 0; i < settings.clients; i++) workers.push(work(settings.first_id + i, until));
 
-function finish() {
+function finish(code = 0) {
   for (const fields of [...open.keys()]) end(fields, {}, 'unknown', 'still on its way at the end');
-  process.exit(0);
+  process.exit(code);
 }
-Promise.all(workers).then(finish);
-process.on('SIGTERM', finish);
-setTimeout(finish, settings.seconds * 1000 + 3000);
+Promise.all(workers).then(() => finish());
+process.on('SIGTERM', () => finish());
+if (!settings.sidecar) setTimeout(finish, settings.seconds * 1000 + 3000);

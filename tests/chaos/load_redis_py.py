@@ -1,5 +1,5 @@
 """One client of a chaos run that uses redis-py: a plain client that follows MOVED by itself, one that uses the
-standalone port, or RedisCluster. Records what it saw, in the format of chaos_history.h, for the keys of
+standalone port or a sidecar proxy, or RedisCluster. Records what it saw, in the format of chaos_history.h, for the keys of
 chaos_workloads.h, and for queue:E:K (rpush, blpop)."""
 
 import argparse
@@ -15,6 +15,7 @@ from redis.cluster import ClusterNode, RedisCluster
 from redis.exceptions import (
     BusyLoadingError,
     ClusterDownError,
+    ExecAbortError,
     MasterDownError,
     MovedError,
     ReadOnlyError,
@@ -152,6 +153,32 @@ class StandaloneClient:
             return outcome_of(error), f"{type(error).__name__}: {error}", 0
 
 
+class UnbrokenConnection(redis.Connection):
+    """Ends the program at an error or a reconnect, because not all of them would appear in the history."""
+
+    was_connected = False
+
+    def _connect(self):
+        assert not self.was_connected, "the connection to the sidecar proxy was lost"
+        self.was_connected = True
+        return super()._connect()
+
+    def read_response(self, *args, **options):
+        try:
+            return super().read_response(*args, **options)
+        except RedisError as error:
+            # A full disk also aborts transactions. sidecars.py checks whether a disk was full.
+            assert "MISCONF" in str(error) or isinstance(error, ExecAbortError), f"the sidecar proxy did not hide {error!r}"
+            raise
+
+
+class SidecarClient(StandaloneClient):
+    def __init__(self, addresses):
+        host, port = addresses[0]
+        pool = redis.ConnectionPool(connection_class=UnbrokenConnection, host=host, port=port, decode_responses=True, **login.redis_options())
+        self.client = redis.Redis(connection_pool=pool)
+
+
 class Clustered:
     """RedisCluster. After a lost connection it sends a command again, after a quarter of a second each time. So
     a command that took longer may have been sent several times."""
@@ -199,8 +226,9 @@ class Tracking:
     """A client-side cache, with a connection of its own. Reads of its keys must be linearizable if they come after a
     round trip, because all invalidations for earlier writes precede the reply."""
 
-    def __init__(self, addresses):
+    def __init__(self, addresses, sidecar):
         self.addresses = addresses
+        self.sidecar = sidecar
         self.leader = None
         self.connection = None
         self.cache = {}
@@ -210,7 +238,7 @@ class Tracking:
         try:
             if self.connection is None:
                 self.cache.clear()
-                self.connection = login.connect(self.leader or random.choice(self.addresses), TIMEOUT_S)
+                self.connection = login.connect(self.leader or random.choice(self.addresses), None if self.sidecar else TIMEOUT_S)
                 self.connection.call("HELLO", 3)
                 self.ask("CLIENT", "TRACKING", "ON")
             self.ask("GET", f"{{{key}}} never written")  # in the same slot
@@ -219,6 +247,8 @@ class Tracking:
                 self.cache[key] = value and value.decode()
             return True, self.cache[key]
         except (ConnectionLost, OSError, RedisError) as error:
+            if self.sidecar:
+                raise
             self.leader = moved_to(error.args[0]) if isinstance(error, RedisError) else None
             if self.connection is not None:
                 self.connection.close()
@@ -236,7 +266,7 @@ class Tracking:
         return reply
 
 
-DRIVERS = {"plain": Plain, "one-address": StandaloneClient, "cluster": Clustered}
+DRIVERS = {"plain": Plain, "one-address": StandaloneClient, "sidecar": SidecarClient, "cluster": Clustered}
 
 
 class Load:
@@ -247,13 +277,13 @@ class Load:
         self.recorder = Recorder(arguments.history, arguments.first_id)
         self.serial = 0
         self.driver = DRIVERS[arguments.mode](addresses)
-        self.tracking = Tracking(addresses)
+        self.tracking = Tracking(addresses, arguments.mode == "sidecar")
         self.stories = [self.register] * 6 + [self.counter] * 3 + [self.append] * 3
         if arguments.mode != "cluster":
             self.stories += [self.pipeline] * 3
             self.stories += [self.swap] * 3 + [self.transfer] * 2 + [self.audit] * 2 + [self.lock] * 2
             self.stories += [self.script] * 4 + [self.queue] * 3
-        if arguments.mode == "plain":
+        if arguments.mode in ("plain", "sidecar"):
             self.stories += [self.cached_get] * 4
         if arguments.eviction:
             self.stories += [self.evictable] * 3

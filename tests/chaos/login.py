@@ -38,19 +38,20 @@ def add_user(cluster):
 
 def redis_options():
     """For the clients of redis-py."""
-    if "RAFTKV_CACERT" not in os.environ:
+    if os.environ.get("RAFTKV_USER") != USER:
         return {}
-    return {"ssl": True, "ssl_ca_certs": os.environ["RAFTKV_CACERT"], "username": USER, "password": PASSWORD}
+    tls = {"ssl": True, "ssl_ca_certs": os.environ["RAFTKV_CACERT"]} if "RAFTKV_CACERT" in os.environ else {}
+    return {**tls, "username": USER, "password": PASSWORD}
 
 
 @functools.cache
 def _context():
-    return ssl.create_default_context(cafile=os.environ["RAFTKV_CACERT"])
+    return ssl.create_default_context(cafile=os.environ["RAFTKV_CACERT"]) if "RAFTKV_CACERT" in os.environ else None
 
 
 def connect(address, timeout):
     """Raises OSError or ConnectionLost."""
-    if "RAFTKV_CACERT" not in os.environ:
+    if os.environ.get("RAFTKV_USER") != USER:
         return Connection(address, timeout)
     connection = Connection(address, timeout, _context())
     try:
