@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Tests the container image and docker/docker-compose.yml, with Podman instead of Docker. The cluster must serve
 # clients, also after its leader is killed. The killed node must come back by itself, and exit cleanly at the end.
+# The application of docker-compose.sidecar.yml must not notice the failover.
 # The image must also replace those of Redis and Valkey (tests/containers/replace_image_test.py).
 #
 #   scripts/dev/containers.sh [--base IMAGE | --debootstrap] [--built] [--keep]
@@ -40,7 +41,7 @@ started=false
 end() {
   if $started && ! $keep; then
     {
-      podman rm --force --volumes raftkv_secret_1 || true
+      podman rm --force --volumes raftkv_secret_1 raftkv-app || true
       compose down --volumes || true
       podman network rm raftkv_default || true
     } >>"$work/compose.log" 2>&1
@@ -68,7 +69,9 @@ export CONTAINERS_CONF="$work/containers.conf"
   for i in "${nodes[@]}"; do say "  n$i: {ulimits: {nofile: $files, nproc: $processes}}"; done
   say "  secret: {ulimits: {nofile: $files, nproc: $processes}}"
 } >"$work/limits.yml"
-compose() { podman-compose -p raftkv -f "$ROOT/docker/docker-compose.yml" -f "$work/limits.yml" "$@"; }
+compose() {
+  podman-compose -p raftkv -f "$ROOT/docker/docker-compose.yml" -f "$ROOT/docker/docker-compose.sidecar.yml" -f "$work/limits.yml" "$@"
+}
 
 make_debian() {
   bootstrap_debian trixie "$work/debian"
@@ -125,6 +128,9 @@ refuses_strangers() {
   [[ "$(curl -s -o /dev/null -w '%{http_code}' -H 'Host: rebind.example' "http://127.0.0.1:$((8000 + $1))/metrics")" == 403 ]]
 }
 caught_up() { [[ "$(info_field $((7000 + $1)) raft_applied_index)" -ge "$2" ]]; }
+# The application has printed 1, 2, 3 and so on, beyond this number.
+counts_beyond() { podman logs raftkv-app 2>/dev/null | awk -v least="$1" '$0 != NR { print; wrong = 1 } END { exit wrong || NR <= least }'; }
+app_pid() { podman inspect --format '{{.State.Pid}}' raftkv-app; }
 find_leader() {
   local i
   for i in "${nodes[@]}"; do
@@ -156,6 +162,10 @@ for i in "${nodes[@]}"; do
 done
 say "The pages of all nodes are on the host."
 
+within 60 "the sidecar proxy is not healthy" podman healthcheck run raftkv-proxy
+within 30 "the application does not count" counts_beyond 0
+app="$(app_pid)"
+
 killed="$leader"
 kill -9 "$(podman inspect --format '{{.State.Pid}}' "raftkv-n$killed")"
 other=$((killed % 5 + 1))
@@ -167,6 +177,10 @@ within 60 "n$killed does not catch up" caught_up "$killed" "$(info_field $((7000
 within 60 "n$killed is not healthy" healthy "$killed"
 for i in "${nodes[@]}"; do within 30 "n$killed lacks a key" reads "$killed" "through-$i" "$i"; done
 say "n$killed is back, with all data."
+
+within 30 "the application has miscounted or stopped" counts_beyond "$(redis-cli GET app:counter)"
+[[ "$(app_pid)" == "$app" ]] || die "the application has lost its connection to the sidecar proxy"
+say "The application behind the sidecar proxy has noticed nothing."
 
 podman stop "raftkv-n$killed" >/dev/null
 code="$(podman inspect --format '{{.State.ExitCode}}' "raftkv-n$killed")"

@@ -73,3 +73,11 @@ class Sidecar:
         """`name` has no prefix: "commands_total"."""
         values = dict(line.split() for line in self.get("/metrics")[1].splitlines() if not line.startswith("#"))
         return int(values["raftkv_proxy_" + name])
+
+
+def count_in(output):
+    """How far `redis-cli -r -1 INCR` has counted. Fails if it has printed anything but 1, 2, 3 and so on."""
+    lines = output.split("\n")[:-1]
+    for number, line in enumerate(lines, 1):
+        assert line == str(number), f"reply {number} was {line!r}"
+    return len(lines)

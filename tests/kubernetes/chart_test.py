@@ -18,6 +18,7 @@ from tests.harness.certificates import Authority
 from tests.harness.cluster import ROOT, until
 from tests.harness.pages import blocks_of, filled
 from tests.harness.s3 import S3Server
+from tests.harness.sidecar import count_in
 from tests.harness.wire import Connection, ConnectionLost, moved_to
 
 CHART = os.path.join(ROOT, "packaging", "helm", "raftkv")
@@ -328,6 +329,28 @@ class Operation(ChartTest):
         run("kubectl", "create", "-f-", stdin=json.dumps({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "bare"}, "spec": spec}))
         run("kubectl", "wait", "--for=condition=Ready", "pod/bare", f"--timeout={PATIENCE_S}s")
         run("kubectl", "delete", "pod", "bare")
+
+    def test_the_sidecar_example_hides_the_loss_of_each_pod(self):
+        self.assertEqual(self.writer.call("ACL", "SETUSER", "app", "~app:*", "+@write"), "OK")
+        example = pathlib.Path(ROOT, "packaging/kubernetes/sidecar.yaml").read_text()
+        files = {name: secret("raftkv-client-tls", name) for name in ("tls.crt", "tls.key")}
+        files |= {"password": Writer.PASSWORD, "sidecar.yaml": filled(example, {"REGISTRY/raftkv:VERSION": "localhost/raftkv:1", "# - ": "- "})}
+        for name, text in files.items():
+            pathlib.Path(self.home, name).write_text(text)
+        (commands,) = blocks_of("../using/sidecar.md", "On Kubernetes")
+        self.addCleanup(run, "kubectl", "delete", "deployment/app", "secret/app-raftkv")
+        run("bash", "-eo", "pipefail", "-c", f"cd {self.home}\n" + commands.replace("=ca.crt", "=ca.crt,tls.crt,tls.key"))
+        run("kubectl", "rollout", "status", "deployment/app", f"--timeout={PATIENCE_S}s")
+
+        def counted():
+            return count_in(run("kubectl", "logs", "deployment/app", "--container=app"))
+
+        until(counted, PATIENCE_S, "the application counts", pause=1)
+        for number in range(3):
+            delete_pods(f"raftkv-{number}")
+            self.check(f"raftkv-{number} deleted")
+        goal = counted() + 3
+        until(lambda: counted() >= goal, PATIENCE_S, "the application continues", pause=1)
 
     def test_lost_pods_and_scaling(self):
         leader = next(name for name, member in until(self.members, PATIENCE_S, "members").items() if member["leader"])

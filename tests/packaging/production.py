@@ -1,6 +1,7 @@
 """Machines follow docs/operating/production.md: its blocks of code are run as they are written, and this file does what
 its prose asks for. Then the service is tried with faults. For usage: scripts/dev/debian.sh --help."""
 
+import contextlib
 import json
 import re
 import secrets
@@ -11,6 +12,7 @@ from pathlib import Path
 
 from tests.harness.cluster import until
 from tests.harness.pages import blocks_of, commands_in
+from tests.harness.sidecar import count_in
 from tests.packaging.machine import Machine, make_network
 
 SETTINGS = "etc/raftkv/raftkv.conf"
@@ -132,6 +134,24 @@ class Trial:
         expect(machine.shell("journalctl -u raftkv-backup-verify"), "matches the cluster's")
         self.wait_well()
         return machine
+
+    @contextlib.contextmanager
+    def counting_through_sidecar(self, machine):
+        """An application on this machine must not notice what happens to the nodes meanwhile."""
+        print("== the sidecar proxy", flush=True)
+        expect(machine.try_shell("systemctl is-enabled raftkv-proxy")[1], "disabled")
+        (machine.root / "root/proxy.password").write_text(self.passwords["app"])
+        machine.shell(*blocks_of("../using/sidecar.md", "With systemd"))
+        until(lambda: "Ready to accept" in machine.shell("journalctl -u raftkv-proxy"), 60, "the proxy is ready", 0.5)
+        client = f"env REDISCLI_AUTH={self.passwords['app']} redis-cli -p 6400 --user app"
+        machine.shell(f"touch counted; systemd-run --unit=counter -p StandardOutput=append:/root/counted {client} -r -1 -i 0.1 INCR app:counter")
+        printed = (machine.root / "root/counted").read_text
+        until(lambda: count_in(printed()), 60, "the application counts")
+        yield
+        goal = count_in(printed()) + 3
+        until(lambda: count_in(printed()) >= goal, 60, "the application continues")
+        machine.shell(f"systemctl stop counter; {client} DEL app:counter; systemctl stop raftkv-proxy")
+        assert machine.shell("systemctl show --property=Result --value raftkv-proxy") == "success\n"
 
     def check_archive(self, machine, shards=1):
         print("== the archive has all writes", flush=True)
@@ -256,9 +276,10 @@ class Trial:
         self.add_users()
         archive = self.back_up()
         self.try_reload_and_journal()
-        self.try_watchdog()
-        self.try_power_cut()
-        self.upgrade()
+        with self.counting_through_sidecar(archive):
+            self.try_watchdog()
+            self.try_power_cut()
+            self.upgrade()
         self.add_shard(archive)
         self.replace_machine()
         self.purge()

@@ -10,6 +10,7 @@ import time
 from tests.harness.cluster import HOST, TIME_FACTOR, ClusterTestCase, main, until
 from tests.harness.failover import Application
 from tests.harness.pages import blocks_of, section_of
+from tests.harness.sidecar import Sidecar
 
 PAGE = "../using/failover.md"
 
@@ -26,6 +27,7 @@ class Route:
     # On a busy machine a transaction can outlast the default timeout. The longer one adds 80 ms to each transfer.
     FLAGS = ["--safe_point_timeout_ms=1000", "--slow_leader_transfer=false"]
     HEADING = None
+    RESENT = "yes"  # in the table, for a client whose interrupted write succeeds
     WORKLOADS = ["counter", "pipeline", "pop", "lock"]
 
     @classmethod
@@ -116,7 +118,7 @@ class Route:
                 operator.call("CLIENT", "KILL", "ID", client_id)
             operator.call("CLIENT", "UNPAUSE")
         self.check()
-        resends = {row.library: "no" if app.errors(self.began, ["counter"]) else "yes" for row, app in self.apps.items()}
+        resends = {row.library: "no" if app.errors(self.began, ["counter"]) else self.RESENT for row, app in self.apps.items()}
         self.assertEqual(resends, {row.library: row.resends for row in self.apps})
 
 
@@ -127,6 +129,21 @@ class Standalone(Route, ClusterTestCase):
     @classmethod
     def addresses(cls):
         return {"10.0.0.2": cls.cluster.nodes[1].single_port}
+
+
+class SidecarProxy(Route, ClusterTestCase):
+    HEADING = "The sidecar proxy"
+    RESENT = "never needed"
+    WORKLOADS = Standalone.WORKLOADS
+
+    @classmethod
+    def addresses(cls):
+        cls.proxy = cls.enterClassContext(Sidecar(cls.cluster))
+        return {"127.0.0.1": cls.proxy.port}
+
+    def judge(self, app, since, planned):
+        self.assertEqual((app.lost_writes(since), app.anomalies(since), app.errors(since)), ([], {}, []))
+        self.assertEqual(self.proxy.metric("connections_total"), self.proxy.metric("connected_clients"), "a connection was closed")
 
 
 class Sentinel(Route, ClusterTestCase):
