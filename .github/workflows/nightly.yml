@@ -71,6 +71,8 @@ jobs:
             run: scripts/dev/chaos.sh --minutes 30
           - name: chaos-shards
             run: scripts/dev/chaos.sh --shards --minutes 30
+          - name: chaos-sidecar
+            run: scripts/dev/chaos.sh --sidecar --secure --minutes 20
           - name: chaos-tsan
             run: scripts/dev/chaos.sh --tsan --nodes 3 --minutes 10
           - name: hostile
@@ -83,8 +85,10 @@ jobs:
             run: scripts/dev/fuzz.sh 600 # seconds for each target
           - name: redis-suite
             run: scripts/dev/redis_suite.sh
+          - name: redis-suite-sidecar
+            run: scripts/dev/redis_suite.sh --sidecar
           - name: applications
-            run: scripts/dev/apps.sh
+            run: scripts/dev/apps.sh && scripts/dev/apps.sh --sidecar
     steps:
       - name: Install git, which the checkout needs
         run: apt-get update -qq && apt-get install -qq -y --no-install-recommends git ca-certificates

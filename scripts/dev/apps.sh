@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
 # Runs unmodified applications for Redis on a cluster of three nodes. During each one, the leader is killed.
 #
-#   scripts/dev/apps.sh [--port PORT] [name ...] [-- server flags]
+#   scripts/dev/apps.sh [--sidecar | --port PORT] [name ...] [-- server flags]
 #
 #   name            only these scenarios, e.g. bullmq celery; default: all. An unknown name prints the list
+#   --sidecar       connect through the sidecar proxy. No call may fail then, and no job may be lost or repeated
 #   --port PORT     use a server that runs on this machine already, such as a stock Redis, instead of the
 #                   cluster. All its keys are deleted, and its connections are closed
 #   -- ...          flags for every server

@@ -2,13 +2,14 @@
 # Runs the test suite of Redis or Valkey on a cluster of three nodes, and compares the failures with the list in
 # tests/compat/redis_suite.
 #
-#   scripts/dev/redis_suite.sh [--valkey] [--unit NAME ...] [--source DIR] [--stock | --host HOST --port PORT]
+#   scripts/dev/redis_suite.sh [--valkey] [--unit NAME ...] [--source DIR] [--sidecar | --stock | --host HOST --port PORT]
 #                              [--jobs N] [--verbose] [-- server flags]
 #
 #   --valkey        the suite of Valkey 9.1 from Debian unstable, instead of that of Redis 7.0
 #   --unit NAME     only this unit, e.g. unit/type/hash; may be given several times
 #   --source DIR    a source tree; default: Debian's source package, downloaded into the build folder. The package
 #                   sources of this machine are not changed
+#   --sidecar       connect through the sidecar proxy, and transfer the leadership during the tests
 #   --stock         the baseline: build the server of that tree, and use it instead of the cluster
 #   --host, --port  use a server that runs already, such as a stock Redis, instead of the cluster
 #   --jobs N        run N units at once, each with its own cluster

@@ -1,6 +1,7 @@
 """Runs applications on a cluster, one scenario after the other. For usage: scripts/dev/apps.sh --help."""
 
 import argparse
+import contextlib
 import json
 import os
 import signal
@@ -12,6 +13,7 @@ from typing import NamedTuple
 
 from tests.harness.cluster import HOST, TIME_FACTOR, Cluster, die_with_parent, until
 from tests.harness.node_clients import install_node_packages
+from tests.harness.sidecar import Sidecar
 from tests.harness.wire import Connection
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -27,6 +29,7 @@ class Scenario(NamedTuple):
     script: str
     packages: tuple  # of npm or Debian, which the scenario tests
     worker: tuple = ()  # a second process, which is started again whenever it ends
+    exactly_once_flags: tuple = ()  # for the worker, as docs/using/sidecar.md advises
 
 
 SCENARIOS = {
@@ -49,6 +52,7 @@ SCENARIOS = {
         "celery_tasks.py",
         ("python3-celery",),
         (PYTHON, "-m", "celery", "-A", "celery_tasks", "worker", "--pool=threads", "--concurrency=4"),
+        ("--without-gossip", "--without-mingle"),
     ),
     "rq": Scenario("rq_jobs.py", ("python3-rq",), ("rq", "worker", "--with-scheduler")),
     "sidekiq": Scenario(
@@ -120,6 +124,23 @@ class OurSentinels(OurCluster):
             if node.expected_to_end:
                 node.start()
         super().compare_replicas()
+
+
+class OurSidecar(OurCluster):
+    """The scenario connects through the sidecar proxy, and makes no allowance for lost replies."""
+
+    def __enter__(self):
+        with contextlib.ExitStack() as stack:
+            self.proxy = stack.enter_context(Sidecar(stack.enter_context(self.cluster)))
+            self.running = stack.pop_all()
+        return self
+
+    def __exit__(self, *error):
+        self.running.__exit__(*error)
+
+    def empty(self):
+        super().empty()
+        return {"REDIS_URL": f"redis://{HOST}:{self.proxy.port}", "EXACTLY_ONCE": "1"}
 
 
 class OtherServer:
@@ -206,7 +227,8 @@ def run_scenario(place, scenario, folder, log):
     }
     script = os.path.basename(scenario.script)
     command = [INTERPRETERS[os.path.splitext(script)[1]], script]
-    with Supervised(scenario.worker, stdin=subprocess.DEVNULL, stdout=log, **options):
+    worker = scenario.worker + (scenario.exactly_once_flags if "EXACTLY_ONCE" in options["env"] else ())
+    with Supervised(worker, stdin=subprocess.DEVNULL, stdout=log, **options):
         process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, **options)
         timer = threading.Timer(SCENARIO_S * TIME_FACTOR, process.kill)
         timer.start()
@@ -258,7 +280,9 @@ def judge(place, name, home):
 
 def main():
     parser = argparse.ArgumentParser(prog="scripts/dev/apps.sh")
-    parser.add_argument("--port", type=int)
+    route = parser.add_mutually_exclusive_group()
+    route.add_argument("--port", type=int)
+    route.add_argument("--sidecar", action="store_true")
     parser.add_argument("names", nargs="*", metavar="name", help=", ".join(SCENARIOS))
     arguments = sys.argv[1:]
     split = arguments.index("--") if "--" in arguments else len(arguments)
@@ -268,7 +292,7 @@ def main():
         parser.error(f"no scenario {', '.join(unknown)}; there are {', '.join(SCENARIOS)}")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     home = install_node_packages(NODE_SOURCES, "apps", INSTALL_S)
-    with OtherServer(options.port) if options.port else OurCluster(flags) as place:
+    with OtherServer(options.port) if options.port else (OurSidecar if options.sidecar else OurCluster)(flags) as place:
         passed = [judge(place, name, home) for name in options.names or SCENARIOS]
     sys.exit(0 if all(passed) else 1)
 

@@ -6,7 +6,7 @@ from celery import Celery, chord, group
 from kombu.exceptions import OperationalError
 from redis.exceptions import RedisError
 
-from scenario import URL, tell_longest_pause, until, while_leader_is_lost
+from scenario import EXACTLY_ONCE, URL, await_jobs, tell_longest_pause, until, while_leader_is_lost
 
 SENTINEL = {"master_name": "mymaster"} if URL.startswith("sentinel:") else {}
 
@@ -16,6 +16,8 @@ app.conf.update(
     broker_transport_options={"visibility_timeout": 10, **SENTINEL},
     result_backend_transport_options=SENTINEL,
     task_acks_late=True,
+    # Remote control and gossip use pub/sub. A worker that loses a subscription requeues its unacknowledged tasks.
+    worker_enable_remote_control=not EXACTLY_ONCE,
     worker_hijack_root_logger=False,
 )
 
@@ -30,8 +32,10 @@ def total(numbers):
     return sum(numbers)
 
 
-@app.task
-def now():
+@app.task(bind=True)
+def now(self):
+    if EXACTLY_ONCE:
+        app.backend.client.rpush("runs", self.request.id)
     return time.time()
 
 
@@ -59,11 +63,15 @@ def check_features():
     assert failed.failed()
     begin = time.time()
     assert now.apply_async(countdown=1).get(timeout=60) >= begin + 1
-    assert list(app.control.inspect(timeout=20, limit=1).ping().values()) == [{"ok": "pong"}]
+    if app.conf.worker_enable_remote_control:
+        assert list(app.control.inspect(timeout=20, limit=1).ping().values()) == [{"ok": "pong"}]
 
 
 def check_none_is_lost():
+    app.backend.client.delete("runs")
     results = while_leader_is_lost(lambda _: now.delay(), (OperationalError, RedisError))
+    if EXACTLY_ONCE:
+        await_jobs([result.id.encode() for result in results], lambda: app.backend.client.lrange("runs", 0, -1))
 
     def unfinished():
         # This asks for the state each time. get() would wait for a message that is published only once.

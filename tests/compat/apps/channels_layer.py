@@ -8,7 +8,7 @@ from channels.exceptions import ChannelFull
 from channels_redis.core import RedisChannelLayer
 from redis.exceptions import RedisError
 
-from scenario import URL, until, while_leader_is_lost
+from scenario import URL, await_jobs, while_leader_is_lost
 
 
 def new_layer():
@@ -48,13 +48,13 @@ async def receive(seen):
     layer = new_layer()
     while True:
         try:
-            seen.add((await layer.receive("kept"))["number"])
+            seen.append((await layer.receive("kept"))["number"])
         except RedisError:
             await asyncio.sleep(0.1)
 
 
 def check_none_is_lost():
-    seen = set()
+    seen = []
     threading.Thread(target=lambda: asyncio.run(receive(seen)), daemon=True).start()
     layer = new_layer()
 
@@ -63,8 +63,7 @@ def check_none_is_lost():
         return number
 
     numbers = while_leader_is_lost(send, (RedisError, ChannelFull))
-    # BZPOPMIN removes a message before the receiver gets the reply. So a message whose reply was lost is gone.
-    until(lambda: len(set(numbers) - seen) <= 1, "the acknowledged messages are received")
+    await_jobs(numbers, seen.copy)
 
 
 if __name__ == "__main__":

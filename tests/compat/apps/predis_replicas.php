@@ -26,7 +26,7 @@ check($reader->get('key'), 'before');
 echo "lose the leader\n";
 fgets(STDIN);
 $begin = microtime(true);
-if (strpos(getenv('REDIS_URL'), 'sentinel://') === false) {
+if (strpos(getenv('REDIS_URL'), 'sentinel://') === false && !getenv('EXACTLY_ONCE')) {
     // With one address Predis leaves it to the application to connect again.
     $reader = connect();
     $writer = connect();

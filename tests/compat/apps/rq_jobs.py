@@ -8,7 +8,7 @@ from redis.exceptions import RedisError
 from rq import Queue, Retry
 from rq.job import Job
 
-from scenario import URL, until, while_leader_is_lost
+from scenario import URL, await_jobs, until, while_leader_is_lost
 
 
 def add(a, b):
@@ -21,7 +21,7 @@ def now():
 
 def note(number):
     """Notes the job in Redis, so that it counts as done even if the worker can't report it."""
-    Redis.from_url(URL).sadd("noted", number)
+    Redis.from_url(URL).rpush("noted", number)
 
 
 def fail_once(key):
@@ -53,12 +53,7 @@ def check_features(redis, queue):
 
 def check_none_is_lost(redis, queue):
     numbers = while_leader_is_lost(lambda number: queue.enqueue(note, number) and number, RedisError)
-
-    def missing():
-        return set(numbers) - {int(number) for number in redis.smembers("noted")}
-
-    # BLPOP removes a job from its list before the worker gets the reply. So a job whose reply was lost is gone.
-    until(lambda: len(missing()) <= 1, "the acknowledged jobs are done")
+    await_jobs(numbers, lambda: [int(number) for number in redis.lrange("noted", 0, -1)])
 
 
 def main():

@@ -6,6 +6,7 @@ import threading
 import time
 
 URL = os.environ["REDIS_URL"]
+EXACTLY_ONCE = "EXACTLY_ONCE" in os.environ  # through the sidecar proxy
 DEADLINE_S = 90
 CALLS_BEFORE = 50
 CALLS_AFTERWARDS = 20
@@ -38,6 +39,8 @@ def while_leader_is_lost(work, errors):
             times.append(time.monotonic())
             afterwards += late
         except errors:
+            if EXACTLY_ONCE:
+                raise
             failed += 1
         call += 1
         time.sleep(0.005)
@@ -45,6 +48,14 @@ def while_leader_is_lost(work, errors):
     print(f"{len(results)} acknowledged and {failed} failed across the end of the leader", flush=True)
     tell_longest_pause("calls", times)
     return results
+
+
+def await_jobs(acknowledged, runs):
+    """`runs()` has an element for each time that a job has run. A blocking pop removes a job before the worker gets the reply, so
+    without the sidecar proxy one job can be lost."""
+    until(lambda: len(set(acknowledged) - set(runs())) <= (0 if EXACTLY_ONCE else 1), "the acknowledged jobs are done")
+    if EXACTLY_ONCE:
+        assert sorted(runs()) == sorted(acknowledged), f"a job was repeated: {runs()}"
 
 
 def until(condition, what, seconds=DEADLINE_S):

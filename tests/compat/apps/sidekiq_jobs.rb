@@ -11,8 +11,8 @@ Sidekiq.options[:poll_interval_average] = 1
 class Note
   include Sidekiq::Worker
 
-  def perform(set, number)
-    Sidekiq.redis { |redis| redis.sadd(set, number) }
+  def perform(list, number)
+    Sidekiq.redis { |redis| redis.rpush(list, number) }
   end
 end
 
@@ -36,6 +36,7 @@ class Hopeless
   end
 end
 
+EXACTLY_ONCE = ENV.key?("EXACTLY_ONCE") # through the sidecar proxy
 DEADLINE_S = 90
 CALLS_BEFORE = 50
 CALLS_AFTERWARDS = 20
@@ -48,8 +49,8 @@ def wait_until(what)
   end
 end
 
-def noted(set)
-  Sidekiq.redis { |redis| redis.smembers(set) }.map(&:to_i)
+def noted(list)
+  Sidekiq.redis { |redis| redis.lrange(list, 0, -1) }.map(&:to_i)
 end
 
 def check_features
@@ -90,7 +91,7 @@ def check_none_is_lost
       acknowledged << number
       afterwards += 1 if late
     rescue Redis::BaseError
-      # This job is not acknowledged.
+      raise if EXACTLY_ONCE
     end
     number += 1
     sleep 0.005
@@ -99,7 +100,8 @@ def check_none_is_lost
   puts "#{acknowledged.size} acknowledged and #{number - acknowledged.size} failed across the end of the leader"
   # BRPOP removes a job from its list before the worker gets the reply. So a job whose reply was lost is gone, at
   # most one for each thread.
-  wait_until("the acknowledged jobs are done") { (acknowledged - noted("kept")).size <= WORKER_THREADS }
+  wait_until("the acknowledged jobs are done") { (acknowledged - noted("kept")).size <= (EXACTLY_ONCE ? 0 : WORKER_THREADS) }
+  raise "a job was repeated: #{noted("kept")}" if EXACTLY_ONCE && noted("kept").sort != acknowledged
 end
 
 WORKER_THREADS = 2

@@ -7,8 +7,12 @@ class Expectations:
     """Lines of the form `unit | test | kind | reason`. A `skipped` test would hang or end the run. `left out` is a
     whole unit, whose test is `*`."""
 
-    def __init__(self, path):
+    def __init__(self, *paths):
         self.entries = {}
+        for path in paths:
+            self._read(path)
+
+    def _read(self, path):
         with open(path) as file:
             for number, line in enumerate(file, 1):
                 line = line.strip()

@@ -14,6 +14,8 @@ import time
 
 from tests.harness.beside_redis import redis_answers
 from tests.harness.cluster import HOST, ONE_LEADER, Cluster, die_with_parent, free_port_base, until
+from tests.harness.sidecar import Sidecar
+from tests.compat.redis_suite import transfers
 from tests.compat.redis_suite.expectations import Expectations
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -114,6 +116,7 @@ class Outcome:
         self.passed = []
         self.failed = {}  # by name of the test: the output about it
         self.ignored = 0
+        self.transfers = 0
         self.hanging = None
         self.finished = re.search(r"\d+ seconds - unit/", text) is not None
         details = None
@@ -172,17 +175,39 @@ def stock_server(options):
             process.wait()
 
 
+def new_cluster(options):
+    # After a change of the leader the connections to the single port end. That should not happen because the
+    # machine is busy.
+    return Cluster(options.nodes, [*ONE_LEADER, "--enable_debug_command=local", *options.flags], single=True)
+
+
 @contextlib.contextmanager
 def server(options):
     """The address for one run. Each run has a new cluster, because a failed test leaves its settings behind."""
     if options.port:
         yield options.host, options.port
         return
-    # After a change of the leader the connections to the single port end. That should not happen because the
-    # machine is busy.
-    with Cluster(options.nodes, [*ONE_LEADER, "--enable_debug_command=local", *options.flags], single=True) as cluster:
+    with new_cluster(options) as cluster:
         leader = cluster.wait_leader()
         yield leader.host, leader.single_port
+
+
+def run_directly(options, home, unit, skipped, log):
+    with (stock_server if options.stock else server)(options) as address:
+        return run_once(home, address, unit, skipped, log)
+
+
+def run_through_sidecar(options, home, unit, skipped, log):
+    with new_cluster(options) as cluster:
+        # The proxy and the transfers need a user of their own, because tests restrict the default user.
+        assert cluster.call("ACL", "SETUSER", "harness", "on", ">secret", "~*", "+@all") == "OK"
+        for node in cluster.nodes:
+            cluster.wait_caught_up(node)
+        cluster.user, cluster.password = "harness", "secret"
+        with Sidecar(cluster) as proxy, transfers.Transfers(cluster, unit).running() as made:
+            outcome = run_once(home, proxy.address, unit, skipped, log)
+    outcome.transfers = made.count
+    return outcome
 
 
 def run_unit(options, home, expected, unit):
@@ -192,8 +217,7 @@ def run_unit(options, home, expected, unit):
     skipped = expected.skipped(unit)
     hanging = {}
     while True:
-        with (stock_server if options.stock else server)(options) as address:
-            outcome = run_once(home, address, unit, [*skipped, *hanging], log)
+        outcome = (run_through_sidecar if options.sidecar else run_directly)(options, home, unit, [*skipped, *hanging], log)
         if outcome.hanging is None or outcome.hanging in hanging:
             break
         hanging[outcome.hanging] = [f"not over after {SILENCE_S} s"]
@@ -223,7 +247,7 @@ def run_all(options, home, expected):
         failed += len(outcome.failed)
         print(
             f"{unit}: {len(outcome.passed)} passed, {len(outcome.failed)} failed, {outcome.ignored} not run;"
-            f" {seconds:.0f} s",
+            f" {seconds:.0f} s" + (f"; {outcome.transfers} transfers" if options.sidecar else ""),
             flush=True,
         )
         for name, details in surprises.items():
@@ -241,6 +265,7 @@ def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("--product", choices=EXPECTED, required=True)
     parser.add_argument("--stock", action="store_true")
+    parser.add_argument("--sidecar", action="store_true")
     parser.add_argument("--source", required=True)
     parser.add_argument("--unit", action="append")
     parser.add_argument("--host", default="127.0.0.1")
@@ -250,9 +275,14 @@ def main():
     parser.add_argument("--verbose", action="store_true")
     parser.add_argument("flags", nargs="*")
     options = parser.parse_args()
-    expected = Expectations(os.devnull if options.stock else os.path.join(HERE, EXPECTED[options.product]))
+    if options.sidecar and (options.stock or options.port or options.product != "redis"):
+        parser.error("--sidecar does not work with --stock, --port or --valkey")
+    lists = [] if options.stock else [EXPECTED[options.product]]
+    if options.sidecar:
+        lists.append("expected_failures_sidecar.txt")
+    expected = Expectations(*(os.path.join(HERE, name) for name in lists))
     home = os.path.join(os.environ["RAFTKV_BUILD_DIR"], f"{options.product}_suite", "stock" if options.stock else "run")
-    changes = CHANGES
+    changes = CHANGES + (transfers.CHANGES if options.sidecar else ())
     if options.product == "valkey":
         changes = tuple(change for change in CHANGES if not change[0].startswith(USER_UNITS))
         changes += VALKEY_CHANGES + (() if options.stock else REDIS_WORDS)

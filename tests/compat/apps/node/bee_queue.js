@@ -2,7 +2,7 @@
 'use strict';
 
 const Queue = require('bee-queue');
-const {address, assert, run, until, whileLeaderIsLost} = require('./scenario');
+const {address, assert, awaitJobs, run, whileLeaderIsLost} = require('./scenario');
 
 function queueNamed(name, options) {
   const queue = new Queue(name, {redis: address, ...options});
@@ -53,13 +53,13 @@ async function retriesAndDelays() {
 
 async function noneIsLost() {
   const queue = queueNamed('kept', {stallInterval: 2000});
-  const done = new Set();
-  queue.process(4, async (job) => done.add(job.id));
+  const runs = [];
+  queue.process(4, async (job) => runs.push(job.id));
   // If the reply is lost, a worker does not know that it has taken a job. This gives the job to
   // another one.
   queue.checkStalledJobs(2000);
   const acknowledged = await whileLeaderIsLost(async (number) => (await queue.createJob({number}).save()).id);
-  await until(() => acknowledged.every((id) => done.has(id)));
+  await awaitJobs(acknowledged, runs);
   await queue.close();
 }
 

@@ -3,7 +3,7 @@
 'use strict';
 
 const Queue = require('bull');
-const {address, assert, run, until, whileLeaderIsLost} = require('./scenario');
+const {address, assert, awaitJobs, run, until, whileLeaderIsLost} = require('./scenario');
 
 function queueNamed(name, options) {
   const queue = new Queue(name, {redis: address, ...options});
@@ -67,10 +67,10 @@ async function noneIsLost() {
   // If the reply is lost, a worker does not know that it has taken a job. When the job's lock
   // expires, another one gets it.
   const queue = queueNamed('kept', {settings: {lockDuration: 5000, stalledInterval: 2000}});
-  const done = new Set();
-  queue.process(4, async (job) => done.add(job.id));
+  const runs = [];
+  queue.process(4, async (job) => runs.push(job.id));
   const acknowledged = await whileLeaderIsLost(async (number) => (await queue.add({number})).id);
-  await until(() => acknowledged.every((id) => done.has(id)));
+  await awaitJobs(acknowledged, runs);
   await queue.close();
 }
 

@@ -3,7 +3,7 @@
 'use strict';
 
 const {FlowProducer, Queue, QueueEvents, Worker} = require('bullmq');
-const {address, assert, run, tellLongestPause, until, whileLeaderIsLost} = require('./scenario');
+const {address, assert, awaitJobs, run, tellLongestPause, until, whileLeaderIsLost} = require('./scenario');
 
 const connection = {...address, maxRetriesPerRequest: null};
 
@@ -106,10 +106,14 @@ async function noneIsLost() {
   // If the reply is lost, a worker does not know that it has taken a job. When the job's lock
   // expires, another one gets it.
   const patience = {lockDuration: 5000, stalledInterval: 2000};
-  const work = async (job) => void done.set(job.id, performance.now());
+  const runs = [];
+  const work = async (job) => {
+    runs.push(job.id);
+    done.set(job.id, performance.now());
+  };
   const keeper = worker('kept', work, {concurrency: 4, ...patience});
   const acknowledged = await whileLeaderIsLost(async (number) => (await queue.add('job', {number})).id);
-  await until(() => acknowledged.every((id) => done.has(id)));
+  await awaitJobs(acknowledged, runs);
   // Without the jobs that came late because they had stalled.
   const end = done.get(acknowledged.at(-1));
   tellLongestPause('the worker', [...done.values()].filter((time) => time <= end).sort((a, b) => a - b));

@@ -10,6 +10,7 @@ const url = process.env.REDIS_URL;
 const servers = url.split(';').map((one) => new URL(one)).map((one) => ({host: one.hostname, port: Number(one.port)}));
 // As ioredis takes it.
 const address = url.startsWith('sentinel:') ? {sentinels: servers, name: 'mymaster'} : servers[0];
+const EXACTLY_ONCE = 'EXACTLY_ONCE' in process.env; // through the sidecar proxy
 const DEADLINE_S = 90;
 const CALLS_BEFORE = 50;
 const CALLS_AFTERWARDS = 20;
@@ -46,6 +47,7 @@ async function whileLeaderIsLost(work) {
       times.push(performance.now());
       if (late) afterwards++;
     } catch (error) {
+      if (EXACTLY_ONCE) throw error;
       failed++;
     }
     await sleep(5);
@@ -66,6 +68,12 @@ async function until(condition) {
   }
 }
 
+// The worker appends a job's ID to `runs` each time that it runs the job.
+async function awaitJobs(acknowledged, runs) {
+  await until(() => acknowledged.every((id) => runs.includes(id)));
+  if (EXACTLY_ONCE) assert.deepEqual([...runs].sort(), [...acknowledged].sort());
+}
+
 function run(scenario) {
   setTimeout(() => {
     console.error(`not done within ${DEADLINE_S} seconds`);
@@ -79,4 +87,4 @@ function run(scenario) {
       });
 }
 
-module.exports = {assert, sleep, until, run, whileLeaderIsLost, tellLongestPause, address, url};
+module.exports = {assert, awaitJobs, sleep, until, run, whileLeaderIsLost, tellLongestPause, address, url};
