@@ -342,14 +342,19 @@ Result<Predecessors> plan_predecessors(const ShardAdmin& source, const JoinOptio
   return all;
 }
 
-std::string describe_predecessors(const Predecessors& all) {
+std::string describe_predecessors(const Predecessors& all, bool restores) {
+  if (restores && all.nodes.empty()) {
+    return "Warning: this cluster has no record of the old one, so no conflict will be reported if "
+           "both serve the same slots. Unless this is a drill, stop all old nodes.\n";
+  }
   std::map<std::string, Address> clusters;
   for (const Predecessors::Node& node : all.nodes) clusters.emplace(node.cluster_id, node.peer);
   std::string text;
   for (const auto& [id, peer] : clusters) {
     text += fmt::format(
         "Any running shard of cluster {:.8} (peer address {}) {}.\n", id, peer.to_string(),
-        all.supersedes(id) ? "stops serving once it has contact with this cluster"
+        all.supersedes(id) ? "stops serving once it has contact with this cluster, which requires "
+                             "the same secret and release 1.2 or later"
                            : "keeps serving, because this cluster does not supersede it");
   }
   if (text.empty()) return text;
@@ -357,7 +362,8 @@ std::string describe_predecessors(const Predecessors& all) {
               ? "Never use --supersede in a drill. Stop"
               : "Unless this is a drill, stop";
   return text +
-         " the nodes that this cluster replaces. Other clusters, such as an earlier restore "
+         " the nodes that this cluster replaces, including those of shards added after the "
+         "backup. Other clusters, such as an earlier restore "
          "of the same backup, may go unnoticed unless you name them with --predecessor.\n";
 }
 
@@ -397,6 +403,15 @@ Result<SlotMap> restored_slots(const RaftGroups& groups, bool force) {
   return slots;
 }
 
+Result<> await_undisputed(ShardAdmin& group, bool must_serve) {
+  const auto is_ready = [must_serve](const ShardReport& now) {
+    return must_serve ? now.phase == ShardPhase::kSingle : !now.is_disputed;
+  };
+  return group.wait_until(is_ready, group.timeout() + kSilenceWait,
+                          "is not serving, because other shards expect their shard 1 at its "
+                          "address; stop them, or use --supersede with --predecessor");
+}
+
 Result<JoinReport> make_ordinary(ShardAdmin& group, const JoinOptions& options) {
   const Predecessors predecessors = RAFTKV_TRY(plan_predecessors(group, options));
   const bool has_news = predecessors != group.record().topology.predecessors;
@@ -404,7 +419,8 @@ Result<JoinReport> make_ordinary(ShardAdmin& group, const JoinOptions& options) 
     return JoinReport{"The cluster already serves all slots."};
   const bool is_first = group.number() == 1;
   // An empty shard 1 that waits may have lost its data.
-  if (!is_restored(group) && (!is_first || (group.report().keys == 0 && !has_news)))
+  const bool may_be_empty = has_news && (group.is_connected() || !options.predecessors.empty());
+  if (!is_restored(group) && (!is_first || (group.report().keys == 0 && !may_be_empty)))
     return group.error("cannot form a cluster on its own; specify one address per shard");
   if (!group.record().importing.empty()) {
     return group.error(
@@ -418,24 +434,20 @@ Result<JoinReport> make_ordinary(ShardAdmin& group, const JoinOptions& options) 
                     "or use --force to permanently turn this shard into a single-shard cluster",
                     slots_text(lacking)));
   }
+  // Joining ends the protection of wait_to_join for good.
+  if (!options.supersede) RAFTKV_TRY(await_undisputed(group, false));
   Topology topology{.cluster_id = random_id(kClusterIdDigits), .predecessors = predecessors};
   if (group.is_connected()) topology.cluster_id = group.record().topology.cluster_id;
   topology.shards[1] = group.report().self;
   topology.slots.assign(SlotSet::all(), {.shard = 1, .epoch = 1});
-  JoinReport report{describe_predecessors(predecessors)};
+  JoinReport report{describe_predecessors(predecessors, !group.is_connected())};
   SlotMap planned;
   planned.assign(SlotSet::all(), {.shard = group.number()});
   if (is_restored(group)) describe_data(group, planned, report);
   if (!options.dry_run) {
     RAFTKV_TRY(group.is_connected() ? group.learn(topology) : join_as(1, group, topology, 0));
   }
-  if (!options.dry_run && is_first) {
-    RAFTKV_TRY(
-        group.wait_until([](const ShardReport& now) { return now.phase == ShardPhase::kSingle; },
-                         group.timeout() + kSilenceWait,
-                         "is not serving, because other shards expect their shard 1 at its "
-                         "address; stop them, or use --supersede with --predecessor"));
-  }
+  if (!options.dry_run && is_first) RAFTKV_TRY(await_undisputed(group, true));
   report.text += fmt::format(
       "The restored shard {}. Slots with missing keys: {}.",
       options.dry_run ? "would become a single-shard cluster" : "is now a single-shard cluster",
@@ -466,7 +478,7 @@ Result<JoinReport> found_cluster(RaftGroups& groups, const JoinOptions& options)
     if (restores) describe_data(group, slots, report);
   }
   RAFTKV_TRY(check_links(select(groups, false), select(groups, false)));
-  report.text += describe_predecessors(topology.predecessors);
+  report.text += describe_predecessors(topology.predecessors, restores);
   report.text += fmt::format("The cluster {} {} shards.", options.dry_run ? "would have" : "has",
                              groups.size());
   if (options.dry_run) return report;
@@ -499,7 +511,7 @@ Result<JoinReport> complete_cluster(RaftGroups& groups, const JoinOptions& optio
   if (predecessors != joined.front()->record().topology.predecessors) {
     for (const ShardAdmin& group : groups) RAFTKV_TRY(check_same_version(group, *joined.front()));
   }
-  const std::string notes = describe_predecessors(predecessors);
+  const std::string notes = describe_predecessors(predecessors, false);
   const size_t count = topology.live_shards().size();
   if (!candidates.empty() && groups.size() != count)
     return std::unexpected(

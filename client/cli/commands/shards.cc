@@ -146,7 +146,13 @@ Result<Topology> read_predecessor(const std::string& text, std::chrono::millisec
     topology = RAFTKV_TRY(storage::read_shard_record(text)).topology;
   } else {
     const auto addresses = RAFTKV_TRY(parse_addresses(text));
-    topology = RAFTKV_TRY(ShardAdmin::open(addresses, timeout)).record().topology;
+    const ShardAdmin shard = RAFTKV_TRY(ShardAdmin::open(addresses, timeout));
+    if (shard.report().supported_version == 0) {
+      return shard.error(
+          "runs a release before 1.2, which ignores restored clusters; stop the nodes of its "
+          "cluster yourself");
+    }
+    topology = shard.record().topology;
   }
   if (!topology.cluster_id.empty()) return topology;
   return std::unexpected("it does not belong to a sharded cluster; stop its nodes yourself");

@@ -44,6 +44,7 @@ Result<ShardReport> parse_shard_report(const Reply& reply, std::chrono::millisec
                      .cross_slot_calls = reply.field("cross_slot_calls").integer,
                      .plain_clients = reply.field("plain_clients").integer,
                      .refuses_copies = reply.field("refuses_copies").integer != 0,
+                     .is_disputed = reply.field("disputed").integer != 0,
                      .requires_password = reply.field("password").text != "none",
                      .has_own_password = reply.field("password").text == "own",
                      .asked_at = asked_at,

@@ -37,6 +37,7 @@ struct ShardReport {
   int64_t cross_slot_calls = 0;
   int64_t plain_clients = 0;    // at its standalone or Sentinel port
   bool refuses_copies = false;  // it has too little disk space for the snapshot of a move
+  bool is_disputed = false;     // other shards expect another Raft group at its address
   bool requires_password = false;
   bool has_own_password = false;  // from its settings, so other shards do not get it
   // On the reader's monotonic clock. The shard has read `time_ms` between the two.

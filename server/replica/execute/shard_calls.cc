@@ -130,7 +130,7 @@ void Item::show_shard(const CommandSpec& spec, resp::ReplyWriter& reply) {
   const bool password_required = host.services.access().password_required();
   const bool password_in_log = users.changes != 0 && !users.find(acl::kDefaultUser)->nopass();
   const ShardLink* own = link_to(shard.number(), host.cluster.shard_links());
-  reply.map(18);
+  reply.map(19);
   number_field(reply, "number", shard.number());
   text_field(reply, "phase", name_of(shard.phase()));
   text_field(reply, "record", shard.record().encode());
@@ -146,6 +146,7 @@ void Item::show_shard(const CommandSpec& spec, resp::ReplyWriter& reply) {
   number_field(reply, "slot_conflict",
                own != nullptr && own->summary && own->summary->has_slot_conflict ? 1 : 0);
   number_field(reply, "refuses_copies", feed_.lacks_space_for_copy() ? 1 : 0);
+  number_field(reply, "disputed", shard.is_disputed() ? 1 : 0);
   number_field(reply, "time_ms", static_cast<uint64_t>(clock_.now - state_.unix_epoch()));
   number_field(reply, "cluster_version", state_.cluster_version());
   number_field(reply, "supports", data::newest_cluster_version());

@@ -143,12 +143,29 @@ class Conflicts(RunbookTestCase):
         self.write(b"first")
         self.stop(1)
         self.assertEqual(self.sharded.start_shard(1).nodes[0].call("SET", "k", 1).code, "CLUSTERDOWN")
+        self.refused(f"shards create --forget_predecessors {self.sharded.address_of(1)}", "cannot form a cluster on its own")
         self.seed = 2
         self.replace(1)
         self.assert_recovered()
 
 
 class DryRuns(RunbookTestCase):
+    def test_a_shard_1_that_others_expect_does_not_become_a_cluster(self):
+        self.start(1)
+        self.write(b"first")
+        self.must("backup --to archive")
+        self.sharded.add(2)
+        self.must("shards rebalance")
+        self.start_afresh(1, self.restore(1), "--wait_to_join")
+        self.eventually(lambda: "Other shards expect" in self.cli("doctor")[1], "shard 2 has called")
+        self.refused(f"shards create {self.sharded.address_of(1)} --dry_run", "other shards expect")
+
+    def test_a_restore_that_cannot_record_its_predecessor_warns(self):
+        self.start(2, flags=["--max_cluster_version=2"])
+        self.must("backup --to archive")
+        nodes = [self.sharded.start_shard(number, [self.restore(number)]).node_list for number in (1, 2)]
+        self.assertIn("stop all old nodes", self.must(f"shards create {' '.join(nodes)} --dry_run"))
+
     def test_a_move_needs_its_link_and_shard_1(self):
         self.firewall = Firewall(self)
         self.start(3)
