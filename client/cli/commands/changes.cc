@@ -181,6 +181,8 @@ class ChangesCreateCommand : public ChangeRulesCommand {
       return shard.cluster_version < kShardRecoveryVersion;
     };
     if (!dry_run_ && (rules.size() == 1 || std::ranges::any_of(map.shards, is_old))) return {};
+    if (std::ranges::count(map.shards, 0, &ShardReport::supported_version) != 0)
+      return std::unexpected("--dry_run requires leaders of release 1.2 or later");
     ClusterClient client(nodes_, options_);
     for (const ChangeRule& rule : rules) {
       std::vector<std::string> args = command_for(rule);
