@@ -157,10 +157,11 @@ class DumpReader {
     dump_.change_rules = *std::move(rules);
     auto shard = ShardRecord::decode(parts[std::string(ShardState::kName)]);
     if (!shard) return "invalid shard record: " + shard.error().text;
-    if (shard->is_alone()) return "";
+    shard->topology = shard->topology.for_version(options_.cluster_version);
+    // Only `shards create` can decide whether the restored cluster supersedes these predecessors.
+    if (shard->is_alone() && shard->topology.predecessors.nodes.empty()) return "";
     if (const auto header = header_.finish(); header && shard->data_time_ms == 0)
       shard->data_time_ms = static_cast<int64_t>(header->meta.time_us / 1000) - header->unix_epoch;
-    shard->topology = shard->topology.for_version(options_.cluster_version);
     shard->detached = true;
     shard->replaced = false;
     dump_.shard.restore(drop_hidden_keys(*std::move(shard), dump_.databases, dump_.change_rules));

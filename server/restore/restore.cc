@@ -186,6 +186,11 @@ struct StagedFile {
     file.compared_index = replayed->compared_index;
     file.warnings = replayed->warnings;
     record = machine.shard().record();
+    if (record.is_alone() && !record.topology.predecessors.nodes.empty()) {
+      file.warnings.emplace_back(
+          "this cluster has predecessors, so the restored nodes serve only after 'raftkv-cli "
+          "shards create ADDRESS'; add --supersede unless this is a drill");
+    }
     return std::move(replayed->state);
   }
 

@@ -38,7 +38,7 @@ void ShardState::set_identity(uint32_t number, std::string shard_id) {
 ShardPhase ShardState::find_phase() const {
   if (waits_to_join_ && record_.number == 0) return ShardPhase::kWaiting;
   if (record_.is_alone() && record_.shared_version >= record_.required_version &&
-      !record_.replaced) {
+      !record_.detached) {
     return configured_number_ == 1 && !disputed_ ? ShardPhase::kSingle : ShardPhase::kWaiting;
   }
   const ShardInfo& self = record_.self();
