@@ -200,23 +200,33 @@ class Template(unittest.TestCase):
     def test_only_a_volume_that_started_empty_among_several_shards_waits_to_join(self):
         functions = (CHART / "files/run.sh").read_text().partition("\numask ")[0]
         with tempfile.TemporaryDirectory() as home:
-            def waits(shards):
+            def waits(shards, settings="--wait_to_join=false"):
                 script = functions.replace("/data/raftkv", f"{home}/raftkv") + f"\nSHARDS={shards}; waits_to_join"
+                script = script.replace("raftkv-server --help", f"echo {settings}")
                 return subprocess.run(["sh", "-c", script]).returncode == 0
 
             self.assertEqual([waits(1), waits(2)], [False, True])
+            self.assertFalse(waits(2, settings="--shard=1"), "an image that lacks the setting")
             Path(home, "raftkv").mkdir()
             Path(home, "raftkv/IDENTITY").write_text(f"shard_id {'0' * 40}\n")
             self.assertEqual([waits(2), waits(1), waits(2)], [True, False, False])
 
+    def run_join_job(self, supersede, info):
+        """Returns the commands and messages of the job's first attempt."""
+        (container,) = pods(render({"shards": 2, "recovery.supersede": supersede}))["join"]["containers"]
+        stubs = f'leader() {{ echo "$NAME-0"; }}; info_of() {{ echo "raft_shard_phase:{info}"; }}; sleep() {{ exit 0; }}\n'
+        script = (CHART / "files/common.sh").read_text() + stubs + (CHART / "files/join.sh").read_text().replace("raftkv-cli", "echo")
+        environment = os.environ | {each["name"]: each.get("value", "") for each in container["env"]}
+        return subprocess.check_output(["sh", "-c", script], env=environment, text=True, timeout=60)
+
+    def test_the_join_job_does_not_revive_a_superseded_cluster(self):
+        self.assertRegex(self.run_join_job(False, "detached\nraft_shard_outdated:1"), r"^Shard 2 was superseded.*\n$")
+
     def test_the_join_job_supersedes_only_on_request_and_after_a_restore(self):
         for supersede, info, expected in ((True, "detached", "--supersede raftkv"), (False, "detached", "raftkv"), (True, "waiting", "raftkv"),
-                                          (False, "waiting\ndb0:keys=1", r"\S+\nshards add raftkv-s2")):
-            (container,) = pods(render({"shards": 2, "recovery.supersede": supersede}))["join"]["containers"]
-            stubs = f'leader() {{ echo "$NAME-0"; }}; info_of() {{ echo "raft_shard_phase:{info}"; }}\n'
-            script = (CHART / "files/common.sh").read_text() + stubs + (CHART / "files/join.sh").read_text().replace("raftkv-cli", "echo")
-            environment = os.environ | {each["name"]: each.get("value", "") for each in container["env"]}
-            self.assertRegex(subprocess.check_output(["sh", "-c", script], env=environment, text=True, timeout=60), "^shards create " + expected)
+                                          (False, "waiting\ndb0:keys=1", r"\S+\nshards add raftkv-s2"),
+                                          (True, "waiting\ndb0:keys=1", "--supersede raftkv")):
+            self.assertRegex(self.run_join_job(supersede, info), "^shards create " + expected)
 
     def test_the_longest_release_name_fits_all_objects(self):
         for kind, name in render(EVERYTHING | {"bootstrap": in_hours(1), "restore.claim": "old", "shards": 10}, "r" * 53):

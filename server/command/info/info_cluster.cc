@@ -116,6 +116,7 @@ void write_shard(const ShardStatus& shard, InfoText& text) {
   if (shard.phase == ShardPhase::kSingle) return;
   text.field("raft_shard", shard.number);
   text.field("raft_shard_phase", name_of(shard.phase));
+  text.field("raft_shard_outdated", record.replaced ? 1 : 0);
   text.field("raft_cluster_id", record.topology.cluster_id);
   text.field("raft_shard_slots", record.topology.slots.slots_of(shard.number).size());
   text.field("raft_shard_importing_slots", record.importing.size());

@@ -3,9 +3,10 @@
 
 # Sets lists of the leaders' addresses: $all, $new (to be added), and $recovered (from recovery.survivor).
 # Sets $founds if all are empty or restored, and $unsharded if shard 1 has keys but waits for its first join.
+# Sets $restored if a shard was restored, and $outdated to a shard that has stopped itself.
 # Fails unless each shard answers.
 survey() {
-  all='' new='' recovered='' founds='' unsharded='' flags=''
+  all='' new='' recovered='' founds='' unsharded='' restored='' outdated=''
   for shard in $(seq "$SHARDS"); do
     use_shard "$shard"
     if ! pod="$(leader)" || ! info="$(info_of "$pod")"; then
@@ -20,7 +21,8 @@ survey() {
       *" serving") export RAFTKV_NODES="$address" && unsharded='' ;;
       *" detached")
         if has_survivor; then recovered="$recovered $address"; else founds=yes; fi
-        [ "$SUPERSEDE" != true ] || flags=--supersede
+        restored=yes
+        if echo "$info" | grep -qx raft_shard_outdated:1; then outdated="$shard"; fi
         ;;
       *) new="$new $address" ;;
     esac
@@ -38,10 +40,15 @@ has_survivor() {
 # shellcheck disable=SC2086 # the lists are split into words
 join_shards() {
   survey || return
-  if [ -n "$founds" ]; then
+  flags=''
+  if [ "$SUPERSEDE" = true ] && [ -n "$restored$unsharded" ]; then flags=--supersede; fi
+  if [ -n "$founds" ] && [ -n "$outdated" ]; then
+    echo "Shard $outdated was superseded, replaced or reverted, so this job will not make it serve again. Run 'raftkv-cli doctor'."
+    return 1
+  elif [ -n "$founds" ]; then
     raftkv-cli shards create $flags $all || return
   elif [ -n "$unsharded" ]; then
-    raftkv-cli shards create "$unsharded" || return
+    raftkv-cli shards create $flags "$unsharded" || return
   elif [ -n "$recovered" ]; then
     raftkv-cli shards replace $recovered --yes_i_accept_data_loss || return
   fi

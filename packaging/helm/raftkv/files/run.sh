@@ -33,7 +33,8 @@ has_old_cluster() {
 waits_to_join() {
   [ "${SHARDS:-1}" != 1 ] || { rm -f "$data.sharded"; return 1; }
   [ -n "$(stored_cluster)" ] || : >"$data.sharded"
-  [ -e "$data.sharded" ]
+  # Images before release 1.2 lack the setting.
+  [ -e "$data.sharded" ] && raftkv-server --help | grep -q -e --wait_to_join
 }
 
 # Becomes the server. It must be the last command of a subshell.
