@@ -85,3 +85,9 @@ check reached fencing NEVER=healthy_shard_stops JUDGE_WITHOUT_ROUND
 check reached fencing NEVER=healthy_shard_stops ALWAYS_SUPERSEDE
 check reached fencing NEVER=current_disks_are_rejected REPORT_UNCHECKED
 check reached fencing NEVER=rival_is_ignored FORGET_PREDECESSOR
+
+check safe addresses
+check reached addresses NEVER=addresses_change
+check safe addresses NEVER=addresses_change ANSWER_ONLY_LISTED
+check reached addresses NEVER=stale_copy_is_listed ACCEPT_UNCHECKED
+check reached addresses NEVER=running_original_is_displaced ACCEPT_SECOND

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/address.h"
 #include "base/plural.h"
 #include "base/wire.h"
 #include "server/replica/format/side_message.h"
@@ -38,6 +39,12 @@ ShardGrant own_grant(const ShardRecord& record) {
   return record.number != 0 ? record.self().grant : ShardGrant();
 }
 
+bool lists_address(const ShardInfo& shard, const ShardNode& node) {
+  return std::ranges::any_of(shard.nodes, [&](const ShardNode& listed) {
+    return listed.peer_host == node.peer_host && listed.peer_port == node.peer_port;
+  });
+}
+
 }  // namespace
 
 // What a replaced group has sent must not enter the log after the grant to its successor.
@@ -55,6 +62,11 @@ void Gossip::forget_outdated() {
     Contact& contact = contacts_.at(number);
     if (contact.grant != shard.grant)
       contact = {.heard_us = contact.heard_us, .grant = shard.grant};
+    if (contact.new_address &&
+        (lists_address(shard, contact.new_address->node) ||
+         consensus_.monotonic_us() - contact.new_address->heard_us >= kShardSilenceUs)) {
+      contact.new_address.reset();
+    }
   }
 }
 
@@ -96,6 +108,9 @@ void Gossip::on_topology(const ShardPeers::Received& received, std::string_view 
   if (!received.listed) return on_unlisted_topology(received, node, *theirs);
   const uint64_t own_version = shard_.record().shared_version;
   Contact& contact = contacts_.at(number);
+  const bool has_listed_address = lists_address(*shard_.topology().find(number), node);
+  if (!has_listed_address && !admit_new_address(number, node)) return;
+  if (has_listed_address) contact.listed_address_us = consensus_.monotonic_us();
   contact.due |= is_silent(number) || contact.node != id || shared_version < own_version;
   if (contact.heard_us == 0) report_us_ = 0;  // see has_passed_revert_check()
   contact.heard_us = consensus_.monotonic_us();
@@ -108,7 +123,8 @@ void Gossip::on_topology(const ShardPeers::Received& received, std::string_view 
   // A reelected leader has heard no shard yet, and needs an answer for its revert check.
   contact.due |= heard_shards == 0 && contact.heard_shards != 0;
   contact.heard_shards = heard_shards;
-  if ((heard_shards >> shard_.number() & 1) != 0) contact.hears_us = contact.heard_us;
+  const bool hears_this_shard = (heard_shards >> shard_.number() & 1) != 0;
+  if (hears_this_shard) contact.hears_us = contact.heard_us;
   contact.owned = theirs->slots.slots_of(number);
   revert_check_.on_topology(received, *theirs);
   contact.summary = decode_summary(summary);
@@ -120,9 +136,26 @@ void Gossip::on_topology(const ShardPeers::Received& received, std::string_view 
   const ShardInfo* self = theirs->find(shard_.number());
   contact.own_grant = self != nullptr ? self->grant : ShardGrant();
   highest_grant_ = std::max(highest_grant_, contact.own_grant);
+  // A new address is logged only after the sender has examined what this shard knows of it.
+  if (!has_listed_address && !hears_this_shard) return;
   if (contact.topology) theirs->merge(*contact.topology);
   contact.topology = *std::move(theirs);
   has_news_ = true;
+}
+
+// False while the shard is still heard at a listed address. The sender then gets only the position
+// of that shard, which stops an outdated copy but does not let a current one pass its revert check.
+bool Gossip::admit_new_address(uint32_t shard, const ShardNode& node) {
+  Contact& contact = contacts_.at(shard);
+  const raft::MonotonicUs now_us = consensus_.monotonic_us();
+  if (now_us - std::max(contact.listed_address_us, began_us_) >= kShardSilenceUs) {
+    contact.new_address = {node, now_us, 0};
+    return true;
+  }
+  const raft::MonotonicUs since_us = contact.new_address ? contact.new_address->refused_us : 0;
+  contact.new_address = {node, now_us, since_us != 0 ? since_us : now_us};
+  peers_.send(shard, node, revert_check_.position_message(shard, false));
+  return false;
 }
 
 // A group that lists itself is never believed: only a listed shard can introduce it.
@@ -368,7 +401,8 @@ std::string Gossip::topology_message() const {
   put_varint(message, record.shared_version);
   put_varint(message, abandoned ? record.import_epoch : 0);
   put_text(message, abandoned ? record.importing.text() : "");
-  put_varint(message, heard_shards());
+  // The others would conclude that this leader has found no evidence in their messages.
+  put_varint(message, revert_check_.has_evidence() ? 0 : heard_shards());
   const ShardSummary* summary = own_summary();
   put_text(message, summary != nullptr ? encode_summary(*summary) : "");
   return message;
@@ -396,11 +430,17 @@ void Gossip::send() {
     // A shard that has left is kept informed while it runs, so that it redirects its clients.
     if (!due || number == shard_.number() || (shard.left && is_silent(number))) continue;
     if (message.empty()) message = topology_message();
+    const std::string position = revert_check_.position_message(number, has_passed_revert_check());
+    const auto send_to = [&, to = number](const ShardNode& node) {
+      peers_.send(to, node, position);
+      peers_.send(to, node, message);
+    };
     for (const ShardNode& node : shard.nodes) {
       if (!is_silent(number) && &node != &shard.leader_node() && node.id != contact.node) continue;
-      peers_.send(number, node, revert_check_.position_message(number, has_passed_revert_check()));
-      peers_.send(number, node, message);
+      send_to(node);
     }
+    if (contact.new_address && contact.new_address->refused_us == 0)
+      send_to(contact.new_address->node);
   }
 }
 
@@ -478,6 +518,13 @@ void Gossip::check_coverage() {
 
 std::string Gossip::slot_conflict() const {
   if (!is_active() || term_ != consensus_.leading_term()) return "";
+  for (const uint32_t number : shard_.topology().live_shards()) {
+    const std::optional<NewAddress>& copy = contacts_.at(number).new_address;
+    if (!copy || copy->refused_us == 0 || copy->heard_us - copy->refused_us < kSilentShardUs)
+      continue;
+    return fmt::format("A second copy of shard {} is serving the same slots at {}.", number,
+                       Address{copy->node.client_host, copy->node.client_port}.to_string());
+  }
   const SlotSet& slots = owned_twice_.empty() ? unowned_ : owned_twice_;
   // During every handoff, the reports of the two shards disagree for a moment.
   if (slots.empty() || consensus_.monotonic_us() - coverage_us_ < kSilentShardUs)

@@ -80,6 +80,13 @@ class Gossip {
   const ShardSummary* own_summary() const;
 
  private:
+  // A leader with a shard's grant, at an address that the topology lacks. Either the shard has
+  // moved, or this is a copy of its disks.
+  struct NewAddress {
+    ShardNode node{};
+    raft::MonotonicUs heard_us = 0;
+    raft::MonotonicUs refused_us = 0;  // since when a listed address is heard, too; 0: none is
+  };
   struct Contact {
     raft::MonotonicUs heard_us = 0;       // 0: never in this term
     bool due = false;                     // it gets the topology before the next interval
@@ -93,6 +100,8 @@ class Gossip {
     SlotSet owned{};
     // Its last sender. The topology names another leader if the shard was reverted.
     uint64_t node = 0;
+    raft::MonotonicUs listed_address_us = 0;  // when it was last heard from a listed address
+    std::optional<NewAddress> new_address{};
     std::optional<ShardSummary> summary{};
     // These two wait for the log.
     std::optional<Topology> topology{};
@@ -118,6 +127,7 @@ class Gossip {
   bool is_outdated();
   void check_coverage();
   void forget_outdated();
+  bool admit_new_address(uint32_t shard, const ShardNode& node);
   void on_unlisted_topology(const ShardPeers::Received& received, const ShardNode& node,
                             const Topology& theirs);
   void write_news(uint32_t sender, bool disk_full);

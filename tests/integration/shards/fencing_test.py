@@ -1,10 +1,16 @@
 """Conflicts between shards are reported, dry runs predict failures, and the printed advice keeps the only copy of a key."""
 
+import os
+import shutil
+import subprocess
+from unittest import mock, skipUnless
+
 from tests.harness.background_cli import BackgroundCli
 from tests.harness.cluster import main
 from tests.harness.firewall import Firewall
 from tests.harness.runbook import RunbookTestCase, keys_in
 from tests.harness.shards import ShardedCluster, shard_state
+from tests.harness.wire import moved_to
 from tests.integration.shards.monitoring_test import fetch, status
 
 
@@ -124,6 +130,24 @@ class Conflicts(RunbookTestCase):
             self.await_detached(group.start())
         self.assert_recovered()
 
+    def test_the_backup_of_a_single_shard_keeps_its_predecessors(self):
+        self.start(2)
+        self.write(b"first")
+        self.back_up()
+        self.stop(2)
+        old = self.shards.pop(2)
+        self.start_afresh(1, self.restore(1))
+        self.change("create --force --supersede", 1)
+        shutil.rmtree(f"{self.folder}/archive")
+        self.must("backup --to archive")
+        self.stop(1)
+        self.assertIn("shards create", self.must("restore archive --out single.rdb"))
+        self.sharded.start_shard(1, [f"--import_rdb={self.folder}/single.rdb"])
+        self.must(f"shards create --supersede {self.sharded.address_of(1)}")
+        self.await_detached(old.start())
+        self.assertEqual(int(old.nodes[0].raft()["raft_shard_outdated"]), 1)
+        self.assertEqual(self.read(), self.expected)
+
     def test_a_copy_can_forget_its_predecessor_and_supersede_it_later(self):
         self.start(2)
         self.write(b"first")
@@ -149,6 +173,54 @@ class Conflicts(RunbookTestCase):
         self.assert_recovered()
 
 
+class CopyAtAnotherAddress(RunbookTestCase):
+    def setUp(self):
+        super().setUp()
+        self.start(2)
+        self.write(b"first")
+        self.original = self.shards[2]
+        self.copy = self.sharded.start_shard(2)
+        self.stop(2)
+        self.shards[2] = self.original
+        self.eventually(lambda: self.cli("doctor")[0] == 0, "the shards have settled")
+        source, target = self.original.nodes[0], self.copy.nodes[0]
+        shutil.rmtree(target.data_dir)
+        source.pause()
+        subprocess.run(["cp", "-a", "--sparse=always", source.data_dir, target.data_dir], check=True)
+        source.resume()
+
+    def outdate_the_copy(self):
+        self.write(b"second")
+        self.assertEqual(self.shards[1].call("ACL", "SETUSER", "later"), "OK")  # so shard 1 has heard shard 2 since
+
+    def assert_the_original_prevails(self):
+        self.await_detached(self.copy)
+        self.copy.nodes[0].kill()
+        self.assertEqual(moved_to(self.shards[1].nodes[0].call("GET", keys_in("8192-16383")[0])), self.original.nodes[0].address)
+        self.stop(2)
+        self.original.start()
+        self.assert_recovered()
+
+    def test_a_stale_copy_stops(self):
+        self.outdate_the_copy()
+        self.copy.nodes[0].start()
+        self.assert_the_original_prevails()
+
+    def test_a_stale_copy_stops_while_the_original_is_down(self):
+        self.outdate_the_copy()
+        self.stop(2)
+        self.eventually(lambda: "shard-" in str([each["rule"] for each in status(self.shards[1].nodes[0])["findings"]]), "shard 2 is silent")
+        self.copy.nodes[0].start()
+        self.assert_the_original_prevails()
+
+    def test_a_current_copy_is_reported_and_stops_once_the_original_commits(self):
+        self.copy.nodes[0].start()
+        self.eventually(lambda: "A second copy of shard 2" in self.cli("doctor")[1], "the conflict is reported")
+        self.eventually(lambda: self.cli("shards")[0] == 1, "the periodic health summary has it, too")
+        self.outdate_the_copy()
+        self.assert_the_original_prevails()
+
+
 class DryRuns(RunbookTestCase):
     def test_a_shard_1_that_others_expect_does_not_become_a_cluster(self):
         self.start(1)
@@ -165,6 +237,12 @@ class DryRuns(RunbookTestCase):
         self.must("backup --to archive")
         nodes = [self.sharded.start_shard(number, [self.restore(number)]).node_list for number in (1, 2)]
         self.assertIn("stop all old nodes", self.must(f"shards create {' '.join(nodes)} --dry_run"))
+
+    @skipUnless("RAFTKV_OLD_SERVER" in os.environ, "RAFTKV_OLD_SERVER must name the server of release 1.1")
+    def test_a_dry_run_that_an_old_leader_lacks_is_explained(self):
+        with mock.patch("tests.harness.cluster.SERVER", os.environ["RAFTKV_OLD_SERVER"]):
+            self.start(2)
+        self.refused("changes create events --parts=2 --dry_run", "release 1.2 or later")
 
     def test_a_move_needs_its_link_and_shard_1(self):
         self.firewall = Firewall(self)
