@@ -11,7 +11,7 @@ namespace {
 
 // A deferred Append is sent when it has this many entries. All voters then race for that commit, so
 // the write quorum follows the fastest ones.
-constexpr Index kDeferredAppendEntries = 4;
+constexpr Index kDeferredAppendEntries = 8;
 
 // True if the next entry for this follower is no longer in the log.
 bool needs_compacted_entries(const Progress& peer, const Log& log) {

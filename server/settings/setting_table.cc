@@ -466,7 +466,7 @@ constexpr SettingSpec kSettingSpecs[] = {
                 "received a reply and usually write again immediately. With dozens of such "
                 "clients, the delay can be up to three times this value. Timer resolution can add "
                 "another millisecond. Under a "
-                "continuous load, followers that are not needed for the quorum receive up to four "
+                "continuous load, followers that are not needed for the quorum receive up to eight "
                 "batches at once. 0: no delay, and all followers receive each batch immediately."},
     {.name = "log_cache_bytes",
      .kind = Kind::kBytes,

@@ -20,6 +20,8 @@ constexpr uint64_t kExtraProposalIntervalUs = 2'000;
 constexpr uint64_t kBatchSpanUsMax = 250'000;
 // A large batch gets its transfer time at this rate, 16 MB/s, before it counts as stalled.
 constexpr size_t kSlowBytesPerUs = 16;
+// A batch with this many writes is worth its own entry, and can travel during the previous fsync.
+constexpr size_t kPacedWritesMax = 128;
 constexpr uint64_t kDeferralSuspensionUs = 1'000'000;
 
 // A payload gets memory that the log's cache has held for long, so no processor has it cached.
@@ -62,7 +64,10 @@ BatchNumber WriteBatches::add(const ReplayInputs& replay_inputs, std::string_vie
   prefetch_for_append(batch.payload);
   batch.end = undo_.savepoint();
   unproposed_bytes_ += batch.payload.size() - before;
-  if (writer != nullptr && writer->last_batch != batch.number) record_writer(*writer, batch);
+  if (writer != nullptr) {
+    ++batch.client_writes;
+    if (writer->last_batch != batch.number) record_writer(*writer, batch);
+  }
   if (batch.payload.size() >= consensus_.options().batch_bytes) seal(batch);
   return batch.number;
 }
@@ -76,7 +81,6 @@ void WriteBatches::record_writer(Writer& writer, Batch& batch) {
   }
   writer.prompt = group_commit_.record_write(writer.last_batch, writer.prompt, now);
   writer.last_batch = batch.number;
-  batch.has_client_writes = true;
   if (writer.prompt) ++batch.prompt_writers;
 }
 
@@ -160,7 +164,7 @@ bool WriteBatches::delay(Batch& open) {
   const raft::MonotonicUs now = consensus_.monotonic_us();
   raft::MonotonicUs until_us = group_commit_.expected_until_us();
   // Expiry and other background deletions are not paced, or the disk would limit their rate.
-  if (in_flight_ != 0 && open.has_client_writes) {
+  if (in_flight_ != 0 && open.client_writes != 0 && open.client_writes < kPacedWritesMax) {
     const Batch& previous = batches_[in_flight_ - 1];
     const raft::MonotonicUs deadline_us =
         group_commit_.commit_deadline_us(previous.proposed_us, previous.synced_us);

@@ -86,7 +86,7 @@ class WriteBatches {
     std::string payload{};
     raft::Payload sealed_payload{};  // the payload, once the batch is sealed
     uint64_t first_time_us = 0;      // of its first stamp
-    bool has_client_writes = false;
+    size_t client_writes = 0;
     bool was_paced = false;  // it has waited for the commit of the previous batch
     size_t prompt_writers = 0;
     std::optional<Flush> flush{};

@@ -46,13 +46,13 @@ class DeferredAppends : public testing::Test {
   Host host{options_for(1, {1, 2, 3}), kStart};
 };
 
-TEST_F(DeferredAppends, EveryFourthEntrySelectsTheWriteQuorumAgain) {
-  for (int i = 0; i < 3; ++i) {
+TEST_F(DeferredAppends, EveryEighthEntrySelectsTheWriteQuorumAgain) {
+  for (int i = 0; i < 7; ++i) {
     EXPECT_EQ(propose(), (Counts{{2, 1}}));
     acknowledge({2});
     EXPECT_EQ(host->commit_index(), host->last_index());
   }
-  EXPECT_EQ(propose(), (Counts{{2, 1}, {3, 4}}));
+  EXPECT_EQ(propose(), (Counts{{2, 1}, {3, 8}}));
   acknowledge({3, 2});
   EXPECT_EQ(propose(), (Counts{{3, 1}}));
 }

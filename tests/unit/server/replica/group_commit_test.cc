@@ -182,6 +182,12 @@ TEST_F(PacedBatch, GoesToAllFollowersOnceAClientUsesWait) {
   EXPECT_EQ(node.replica().consensus().replicas_with(in_flight + 3), 2U);
 }
 
+TEST_F(PacedBatch, IsProposedOnceItHasManyWrites) {
+  for (int i = 0; i < 125; ++i) ASSERT_TRUE(second.send("SET key value"));
+  node.turn();
+  EXPECT_EQ(last(), in_flight + 1);
+}
+
 TEST_F(PacedBatch, IsProposedIfTheCommitIsOverdue) {
   const uint64_t wait_us = node.replica().next_deadline() - node.now_monotonic_us();
   ASSERT_LE(wait_us, 2000U);
