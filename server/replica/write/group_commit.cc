@@ -44,14 +44,14 @@ bool GroupCommit::record_write(BatchNumber previous, bool was_prompt, uint64_t n
   return prompt;
 }
 
-uint64_t GroupCommit::expected_until_us() const {
-  return expected_clients_ != 0 && prompt_share_ >= kPromptShareMin ? expected_until_us_ : 0;
+bool GroupCommit::is_closed_loop() const {
+  return prompt_share_ >= kPromptShareMin;
 }
 
 // A commit does not restart a wait that has begun. So a stream of commits can't starve a batch.
 void GroupCommit::record_commit(BatchNumber batch, size_t prompt_clients, uint64_t now) {
   recent_commits_[batch % recent_commits_.size()] = {.batch = batch, .at_us = now};
-  if (expected_clients_ == 0 || now >= expected_until_us_) {
+  if (now >= expected_until_us()) {
     expected_clients_ = returned_clients_ = 0;
     wait_began_us_ = now;
   }

@@ -36,7 +36,9 @@ class GroupCommit {
   void record_latency(uint64_t commit_us, uint64_t sync_us);
 
   // Until when the next batch should wait for clients; 0 if nobody is expected.
-  uint64_t expected_until_us() const;
+  uint64_t expected_until_us() const { return expected_clients_ != 0 ? expected_until_us_ : 0; }
+  // False if so few writes are prompt that they may be prompt by chance.
+  bool is_closed_loop() const;
   // Returns when the commit of a batch is overdue, so that the next batch stops waiting for it; 0
   // if batches are not paced. `synced_us`: the end of this node's fsync, or 0 if it is in progress.
   uint64_t commit_deadline_us(uint64_t proposed_us, uint64_t synced_us) const;

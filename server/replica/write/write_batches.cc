@@ -106,6 +106,7 @@ WriteBatches::Batch& WriteBatches::open_batch(data::UndoLog::Position begin) {
 
 void WriteBatches::seal(Batch& batch) {
   last_sealed_bytes_ = batch.payload.size();
+  last_sealed_writes_ = batch.client_writes;
   batch.sealed_payload = std::make_shared<const std::string>(std::move(batch.payload));
 }
 
@@ -162,7 +163,10 @@ void WriteBatches::record_syncs() {
 // Lets the open batch wait for more writes, until delay_until_. False if it is due.
 bool WriteBatches::delay(Batch& open) {
   const raft::MonotonicUs now = consensus_.monotonic_us();
-  raft::MonotonicUs until_us = group_commit_.expected_until_us();
+  // Near saturation even closed-loop clients are often late, because their requests queue.
+  const bool saturated = std::max(last_sealed_writes_, open.client_writes) >= kPacedWritesMax;
+  raft::MonotonicUs until_us =
+      saturated || group_commit_.is_closed_loop() ? group_commit_.expected_until_us() : 0;
   // Expiry and other background deletions are not paced, or the disk would limit their rate.
   if (in_flight_ != 0 && open.client_writes != 0 && open.client_writes < kPacedWritesMax) {
     const Batch& previous = batches_[in_flight_ - 1];

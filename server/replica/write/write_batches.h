@@ -115,7 +115,9 @@ class WriteBatches {
   BatchNumber newest_ = 0;
   raft::MonotonicUs committed_us_ = 0;  // of the last commit
   size_t unproposed_bytes_ = 0;
-  size_t last_sealed_bytes_ = 0;  // of the last batch that was sealed
+  // Of the last batch that was sealed.
+  size_t last_sealed_bytes_ = 0;
+  size_t last_sealed_writes_ = 0;
   std::optional<raft::MonotonicUs> delay_until_;
   raft::MonotonicUs deferral_suspended_until_us_ = 0;
 };

@@ -71,12 +71,12 @@ TEST(GroupCommit, ACrowdExtendsTheWaitOnlyWhileItReturnsQuickly) {
   EXPECT_EQ(prompt_returns(500, 20), 149U) << "the wait ends after three times the setting";
 }
 
-TEST(GroupCommit, NobodyIsExpectedIfManyWritesArriveAtRandom) {
+TEST(GroupCommit, ALoadIsNotClosedLoopIfHalfOfItsWritesAreLate) {
   GroupCommit clients = after_commit(300, 200);
   for (uint64_t i = 0; i < 1000; ++i) clients.record_write(i % 2, false, kCommittedAt);
-  EXPECT_EQ(clients.expected_until_us(), 0U);
+  EXPECT_FALSE(clients.is_closed_loop());
   for (uint64_t i = 0; i < 1000; ++i) clients.record_write(1, false, kCommittedAt);
-  EXPECT_GT(clients.expected_until_us(), kCommittedAt);
+  EXPECT_TRUE(clients.is_closed_loop());
 }
 
 TEST(GroupCommit, PacingLeavesTheDiskIdleForAtMostTheSettingOrOneSync) {
