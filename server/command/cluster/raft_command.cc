@@ -63,11 +63,11 @@ void members_list(LocalContext& context) {
   number_field(reply, "term", status.term);
   number_field(reply, "index", membership.index);
   text_field(reply, "phase", membership_phase_text(membership));
-  number_field(reply, "supports", data::newest_cluster_version());
   reply.bulk("members");
   reply.array(host.cluster.members().size());
   for (const Member& member : host.cluster.members())
     write_member(host.cluster, status, member, reply);
+  number_field(reply, "supports", data::newest_cluster_version());
 }
 
 void upgrade_status(LocalContext& context) {

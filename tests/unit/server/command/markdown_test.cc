@@ -70,7 +70,7 @@ TEST(Markdown, ListsInternalCommandsOnlyInTheLastChapter) {
 
 TEST(Markdown, ShowsTheSyntaxAndReleaseOfRaftCommands) {
   const std::string text = commands_markdown(CommandTable::instance());
-  const size_t row = text.find("| `RAFT.MEMBERS REMOVE <id> [FORCE]` |");
+  const size_t row = text.find("| `RAFT.MEMBERS REMOVE <id> [FORCE] [DRYRUN]` |");
   ASSERT_NE(row, std::string::npos);
   EXPECT_THAT(text.substr(row, text.find('\n', row) - row), testing::HasSubstr("| RaftKV 1.0 |"));
 }

@@ -28,7 +28,7 @@ TEST(RaftMembersList, ReportsRolesAddressesAndLag) {
   world.host.members_field[2].role = MemberRole::kLearner;
   world.host.members_field[2].promote = true;
   const std::string reply = world.run({"RAFT.MEMBERS", "LIST"});
-  EXPECT_THAT(reply, StartsWith("*14\r\n$8\r\nshard_id\r\n$40\r\n"));
+  EXPECT_THAT(reply, StartsWith("*16\r\n$8\r\nshard_id\r\n$40\r\n"));
   EXPECT_THAT(reply, HasSubstr(field("answered_by", 1) + field("leader", 1) + field("term", 5)));
   EXPECT_THAT(reply, HasSubstr("$5\r\nphase\r\n$6\r\nstable\r\n"));
   EXPECT_THAT(reply, HasSubstr("$4\r\nrole\r\n$7\r\nlearner\r\n"));
