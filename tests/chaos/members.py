@@ -13,7 +13,7 @@ ANSWER_S = 10.0
 
 class Members(Fault):
     HOLD_S = (0.5, 2.0)
-    HEALED = 2
+    HEALED = 3  # needs a leader, so killed nodes must be running again
 
     @classmethod
     def draw(cls, source):
