@@ -77,12 +77,13 @@ class UpgradeCommand : public CliCommand {
             "the upgrade must be finished on shard 1 last; run this command without --shard");
     }
     if (!shards) return report_error(console, common, shards.error().text);
+    // Shard 1 orders the changes of users, libraries and settings. None of these may be too new for
+    // another shard.
+    if (is_finish_command_) std::ranges::rotate(*shards, shards->begin() + 1);
     if (is_finish_command_ && (dry_run_ || shards->size() > 1)) {
       for (const ProbedShard& shard : *shards) {
         if (const auto may = check(shard.nodes, common.timeout()); !may)
-          return report_error(
-              console, common,
-              fmt::format("shard {}: {}. Nothing was changed", shard.number, may.error().text));
+          return refuse(console, common, *shards, shard.number, may.error().text);
       }
     }
     if (dry_run_) {
@@ -90,9 +91,6 @@ class UpgradeCommand : public CliCommand {
                               : "The upgrade can be finished. Nothing was changed.\n");
       return kExitOk;
     }
-    // Shard 1 orders the changes of users, libraries and settings. None of these may be too new for
-    // another shard.
-    if (is_finish_command_) std::ranges::rotate(*shards, shards->begin() + 1);
     int worst = kExitOk;
     return run_on_shards(
         console, common.json, *shards, [&](const Console& own, const ProbedShard& shard) {
@@ -106,6 +104,20 @@ class UpgradeCommand : public CliCommand {
   }
 
  private:
+  // Reports a failed check in the same form as a failed run, with one result for each shard.
+  static int refuse(const Console& console, const CommonFlags& common,
+                    const std::vector<ProbedShard>& shards, uint64_t failed,
+                    const std::string& why) {
+    return run_on_shards(
+        console, common.json, shards, [&](const Console& own, const ProbedShard& shard) {
+          return report_error(
+              own, common,
+              shard.number == failed
+                  ? why + ". Nothing was changed"
+                  : fmt::format("skipped, because shard {} cannot finish the upgrade", failed));
+        });
+  }
+
   Result<> check(const std::vector<Address>& nodes, std::chrono::milliseconds timeout) const {
     constexpr int64_t kDryRunVersion = 3;
     ClusterClient client(fastest_first(nodes, timeout), {.command_timeout = timeout});

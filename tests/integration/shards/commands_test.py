@@ -81,7 +81,7 @@ class TwoShards(unittest.TestCase):
             self.cli("status", "--shard=1")
             self.cli("put", self.sharded.key_of(1), "v")
             last = self.json("upgrade", "finish", "--timeout_ms=1000", code=1)["shards"][-1]
-            self.assertIn("the other shards must finish the upgrade first", last["error"])
+            self.assertIn("skipped, because shard 2 cannot finish the upgrade", last["error"])
         finally:
             self.nodes[2].start()
             until(lambda: self.sharded.run_cli("status").returncode == 0, 20, "all shards serve")
