@@ -168,9 +168,11 @@ TEST(AuditedCommands, AreAllAdministrativeOnesThatControlSomething) {
       " raft.shard|offer raft.shard|verify raft.changes|list"
       // No client can run these.
       " raft.shard|cleaned raft.shard|adopted raft.shard|replaced raft.changes|dropped"
+      " raft.proxy|record"
       // Routine work, or writes of keys.
       " bgrewriteaof bgsave save client|no-evict replconf pfdebug raft.backup|done raft.evict"
       " raft.import|apply raft.backup|digest raft.backup|verified"
+      " raft.proxy|leader raft.proxy|renew raft.proxy|attach"
       // Their handlers decide what to record.
       " acl|setuser acl|deluser acl|load acl|log raft.backup|log raft.snapshot|read ";
   const CommandTable& table = CommandTable::instance();

@@ -501,7 +501,8 @@ TEST_F(ChangesWithLimits, EvictionDoesNotTrimTheEventsOfTheWriteThatCausedIt) {
   watch("MAXBYTES 4096 VALUES 8kb");
   write(1000, std::string(500, 'v'));
   const uint64_t last = status().last_number;
-  run({"SETRANGE large 5000 x"});
+  // No turn runs before the read, because later evictions are separate writes, which may trim.
+  ASSERT_TRUE(client.send("SETRANGE large 5000 x"));
   EXPECT_THAT(events(last), testing::AllOf(Contains(HasSubstr("op put key large")),
                                            Contains(HasSubstr("op evicted"))));
 }

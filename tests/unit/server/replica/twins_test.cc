@@ -25,9 +25,10 @@ struct Callable {
 };
 
 // FUNCTION RESTORE is in the log as the libraries that it loads. RAFT.IMPORT needs the token of
-// an earlier call, and RAFT.SHARD a topology; both have tests of their own.
+// an earlier call, RAFT.SHARD a topology, and RAFT.PROXY a link; these have tests of their own.
 bool is_in_the_log(const CommandSpec& spec, std::string_view container) {
-  if (container == "raft.import" || container == "raft.shard") return false;
+  if (container == "raft.import" || container == "raft.shard" || container == "raft.proxy")
+    return false;
   return container != "function" || std::string_view(spec.name) != "restore";
 }
 
