@@ -505,6 +505,7 @@ TEST_F(ChangesWithLimits, EvictionDoesNotTrimTheEventsOfTheWriteThatCausedIt) {
   ASSERT_TRUE(client.send("SETRANGE large 5000 x"));
   EXPECT_THAT(events(last), testing::AllOf(Contains(HasSubstr("op put key large")),
                                            Contains(HasSubstr("op evicted"))));
+  node.settle();
 }
 
 TEST_F(Changes, ConsumersCanDrainAStreamThatExceedsMaxmemoryAndWritesThenResume) {
