@@ -127,7 +127,7 @@ Stream::Stream(const Context& context, Verify verify) {
   const Call call(*this);
   ssl_ = SSL_new(context.context_.get());
   BIO* const bio = BIO_new(kMethod);
-  RAFTKV_CHECK(ssl_ != nullptr && bio != nullptr, "OpenSSL makes a stream");
+  RAFTKV_CHECK(ssl_ != nullptr && bio != nullptr, "could not allocate a TLS connection");
   BIO_set_data(bio, this);
   BIO_set_init(bio, 1);
   SSL_set_bio(ssl_, bio, bio);
