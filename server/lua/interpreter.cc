@@ -268,6 +268,9 @@ class Interpreter::LuaVm {
   static constexpr int kReservedStackSlots = 8;
 
   static constexpr size_t kBytesPerEntry = 128;  // of a map, with its key
+  // An application that builds its arguments into each script would otherwise fill the cache, over
+  // hours, with small scripts that never run again.
+  static constexpr size_t kCompiledScriptsMax = 4096;
 
   // The numbers are references in Lua's registry.
   struct Compiled {
@@ -294,7 +297,8 @@ class Interpreter::LuaVm {
   void add_bytes(CompiledBySha::iterator grown, size_t bytes) {
     grown->second.bytes += bytes;
     compiled_bytes_ += bytes;
-    while (compiled_bytes_ > 2 * idle_bytes_max() && compiled_.size() > 1) {
+    while (compiled_.size() > kCompiledScriptsMax ||
+           (compiled_bytes_ > 2 * idle_bytes_max() && compiled_.size() > 1)) {
       const auto evicted =
           std::next(grown) != compiled_.end() ? std::next(grown) : compiled_.begin();
       luaL_unref(lua_, LUA_REGISTRYINDEX, evicted->second.code);

@@ -183,11 +183,22 @@ TEST_F(Scripts, CanNotRunByteCode) {
   EXPECT_THAT(run("\x1bLuaQ"), HasSubstr("bytecode"));
 }
 
-// Compiled code may take an eighth of the memory limit, here 4 MiB.
-TEST_F(Scripts, StayCompiledUpToALimitAndAreEvictedOneByOne) {
-  const auto kept_kib = [&] {
+class CompiledScripts : public Scripts {
+ protected:
+  int kept_kib() {
     return std::stoi(run("collectgarbage() return collectgarbage('count')").substr(1));
-  };
+  }
+};
+
+TEST_F(CompiledScripts, AreLimitedInNumber) {
+  for (int i = 0; i < 4500; ++i) run("return " + std::to_string(i));
+  const int full_kib = kept_kib();
+  for (int i = 4500; i < 9000; ++i) run("return " + std::to_string(i));
+  EXPECT_LT(kept_kib(), full_kib + 64);
+}
+
+// Compiled code may take an eighth of the memory limit, here 4 MiB.
+TEST_F(CompiledScripts, AreLimitedInSizeAndEvictedOneByOne) {
   for (int i = 1; i <= 4000; ++i) {
     const std::string text = std::to_string(i) + std::string(2000, 'x');
     ASSERT_EQ(run("return #'" + text + "'"), ":" + std::to_string(text.size()) + "\r\n");
