@@ -205,6 +205,43 @@ TEST_F(PacedBatch, IsRedirectedByADeposedLeaderAndLeavesNoDeadline) {
   EXPECT_GT(node.replica().next_deadline(), node.now_monotonic_us());
 }
 
+// Most writes have arrived long after their client's previous reply, as in a connection pool.
+class OpenLoopLoad : public PacedBatch {
+ protected:
+  OpenLoopLoad() {
+    commit();
+    commit();
+    for (int i = 0; i < 200; ++i) {
+      node.pass_ms(5);
+      write(first);
+      commit();
+      first.take();
+    }
+  }
+  void return_promptly_with(int writes) {
+    for (int i = 0; i < writes; ++i) ASSERT_TRUE(first.send("SET key value"));
+    node.turn();
+    commit();
+    first.take();
+  }
+};
+
+TEST_F(OpenLoopLoad, DoesNotWaitForAClientThatWasPromptByChance) {
+  return_promptly_with(1);
+  const raft::Index before = last();
+  write(second);
+  EXPECT_EQ(last(), before + 1);
+}
+
+TEST_F(OpenLoopLoad, WaitsForAPromptClientOnceBatchesAreLarge) {
+  return_promptly_with(128);
+  const raft::Index before = last();
+  write(second);
+  EXPECT_EQ(last(), before);
+  write(first);
+  EXPECT_EQ(last(), before + 1);
+}
+
 TEST(GroupCommit, ALoneClientIsNeverDelayed) {
   test::OneNode node({}, 3);
   test::Client client(node);
