@@ -65,6 +65,18 @@ bool needs_direct_connection(const CommandSpec& spec) {
          spec.session >= SessionOperation::kAddMember || spec.concerns_shards();
 }
 
+// The receipts of proxies that have probably crashed. A running proxy renews its session soon
+// after an eighth of the TTL.
+size_t abandoned_receipt_bytes(const OnceTable& table, uint64_t now_us) {
+  size_t bytes = 0;
+  for (const OnceTable::SessionInfo& session : table.list(0, SIZE_MAX, now_us)) {
+    if (session.reply_bytes == 0 || now_us < session.used_us + session.ttl_us / 6) continue;
+    const auto proxy = table.proxy_session(session.id);
+    if (proxy && proxy->key != 0) bytes += session.reply_bytes;
+  }
+  return bytes;
+}
+
 }  // namespace
 
 SidecarLink::SidecarLink(SessionContext& context, Watches& watches, uint64_t key,
@@ -346,11 +358,14 @@ std::string SidecarLink::reply_for_receipt(Item& item) const {
   const size_t size = settings.size() + (silent ? 0 : item.reply().size());
   const bool fits_entry =
       item.records().size() + size <= replica.options().command_bytes_max + kWindowBytesMax;
-  const bool fits_table =
-      replica.state().once().receipt_bytes() + size <= receipt_bytes_max() / 4 * 3;
+  const OnceTable& table = replica.state().once();
+  const size_t bytes_max = receipt_bytes_max() / 4 * 3;
+  const bool fits_table = table.receipt_bytes() + size <= bytes_max;
   const bool fits = size <= kAlwaysStoredReplyBytes || (fits_entry && fits_table);
-  // Back-pressure: this error undoes the write and ends the link, and the proxy retries.
-  if (!fits && fits_entry && size <= receipt_bytes_max() / 2)
+  // Back-pressure: this error undoes the write and ends the link, and the proxy retries. The write
+  // must not wait for abandoned receipts, which expire only after its timeout.
+  if (!fits && fits_entry && size <= receipt_bytes_max() / 2 &&
+      abandoned_receipt_bytes(table, item.time_us()) + size <= bytes_max)
     item.stop("CLUSTERDOWN other receipts must be acknowledged first");
   const uint8_t detail = status() | sidecar::kStored;
   if (!fits) {

@@ -393,8 +393,8 @@ std::vector<OnceTable::SessionInfo> OnceTable::list(uint64_t first_id, size_t li
                    .executed = session.executed,
                    .acked = session.acked,
                    .next = session.next,
-                   .replies = session.replies.size(),
-                   .reply_bytes = session.reply_bytes,
+                   .replies = session.replies.size() + session.receipts.size(),
+                   .reply_bytes = session.reply_bytes + session.receipt_bytes,
                    .protocol = session.protocol});
   }
   return all;

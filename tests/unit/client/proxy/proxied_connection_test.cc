@@ -481,6 +481,19 @@ TEST_F(SidecarWithSmallTable, APopWaitsUntilItsReplyCanBeStored) {
   EXPECT_THAT(call(), HasSubstr(job));
 }
 
+TEST_F(SidecarWithSmallTable, APopDoesNotWaitUntilTheSessionOfACrashedProxyExpires) {
+  const std::string job(4000, 'j');
+  client.call(fmt::format("RPUSH q {0} {0}", job));
+  context.route.session = std::stoull(client.call("RAFT.SESSION OPEN TTL 12").substr(1));
+  ASSERT_EQ(renew(), ":1\r\n");
+  call("LPOP q");
+  reconnect();
+  bind_session();
+  pass_ms(2500);
+  EXPECT_THAT(call("LPOP q"), HasSubstr(job));
+  EXPECT_THAT(client.call("RAFT.SESSION LIST"), HasSubstr("replies\r\n:1\r\n"));
+}
+
 TEST_F(SidecarWithSmallTable, APipelineSlowsDownAndOnlyAFullTableRefusesWrites) {
   std::string pipeline;
   for (int i = 0; i < 1000; ++i) pipeline += "INCR n\n";
