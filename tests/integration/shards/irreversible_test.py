@@ -37,6 +37,11 @@ class Lists(unittest.TestCase):
                 text = re.sub(r'"\s+"|// .*', "", file.read_text())
                 self.assertEqual(re.findall(r"(?i)(?:delete|empty|wipe|remove) (?:its|their|the) (?:data|copied) director", text), [], file)
 
+    def test_a_pod_with_a_failed_write_advises_keeping_the_only_copy(self):
+        script = Path(ROOT, "packaging/helm/raftkv/files/run.sh").read_text().partition("\numask ")[0]
+        done = subprocess.run(["sh", "-c", script.replace("/tmp/sync-failed", "/")], capture_output=True, text=True)
+        self.assertRegex(done.stderr, "If other pods .* Otherwise, keep the claim")
+
 
 class DryRuns(RunbookTestCase):
     def both_refused(self, command, reason):

@@ -8,8 +8,9 @@ auth=/etc/raftkv/auth
 
 # After a failed sync, the kernel may still show bytes that the disk does not have. /tmp lasts as long as the pod.
 if [ -e /tmp/sync-failed ]; then
-  echo "A write to this node's volume failed, so the node will not restart. Delete this pod and its volume claim;" \
-    "the cluster will then replace the node." >&2
+  echo "A write to this node's volume failed, so the node will not restart. If other pods of this shard are ready," \
+    "delete this pod and its volume claim; the cluster will then replace the node. Otherwise, keep the claim, which may" \
+    "hold the only copy of the data: check the volume, and then delete only the pod." >&2
   exit 74
 fi
 
