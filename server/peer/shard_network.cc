@@ -13,6 +13,10 @@ constexpr size_t kShardQueueBytesMax = size_t{32} << 20;
 constexpr size_t kShardConnectionsMax = 1024;
 constexpr uint64_t kShardRedialMs = 100;
 constexpr uint64_t kShardIdleMs = 60'000;
+// A stale DNS answer can lead to another node, and the handshake does not reveal that. A connection
+// that has carried no message for this node for this long is closed at the next misdirected one, so
+// that the sender resolves the name again.
+constexpr uint64_t kShardMisdirectedMs = 2'000;
 
 }  // namespace
 
@@ -40,7 +44,10 @@ class ShardNetwork::Connection final : private FrameStream::Owner {
  private:
   Result<> on_frame(const Frame& frame) override {
     if (frame.type != FrameType::kShard) return std::unexpected("unexpected frame type");
-    network_.on_message_(frame.payload);
+    const uint64_t now_ms = uv_now(network_.loop_);
+    if (network_.on_message_(frame.payload)) delivered_ms_ = now_ms;
+    if (now_ms - delivered_ms_ >= kShardMisdirectedMs)
+      return std::unexpected("the messages are meant for another node");
     return {};
   }
   void on_sent() override { stream_->flush(); }
@@ -48,10 +55,11 @@ class ShardNetwork::Connection final : private FrameStream::Owner {
 
   ShardNetwork& network_;
   const std::unique_ptr<FrameStream> stream_;
+  uint64_t delivered_ms_ = uv_now(network_.loop_);  // of the last message for this node
 };
 
 ShardNetwork::ShardNetwork(uv_loop_t* loop, std::unique_ptr<Dialer> dialer,
-                           std::function<void(std::string_view)> on_message)
+                           std::function<bool(std::string_view)> on_message)
     : loop_(loop), dialer_(std::move(dialer)), on_message_(std::move(on_message)) {}
 
 ShardNetwork::~ShardNetwork() = default;

@@ -25,8 +25,9 @@ namespace raftkv::server {
 
 class ShardNetwork {
  public:
+  // `on_message` returns false if the message was meant for another node.
   ShardNetwork(uv_loop_t* loop, std::unique_ptr<Dialer> dialer,
-               std::function<void(std::string_view message)> on_message);
+               std::function<bool(std::string_view message)> on_message);
   // If it was used, stop() must have completed.
   ~ShardNetwork();
 
@@ -56,7 +57,7 @@ class ShardNetwork {
 
   uv_loop_t* const loop_;
   const std::unique_ptr<Dialer> dialer_;
-  const std::function<void(std::string_view)> on_message_;
+  const std::function<bool(std::string_view)> on_message_;
   std::map<Address, Destination> destinations_;
   std::list<Connection> connections_;  // in both directions
   LogThrottle failures_;

@@ -6,6 +6,7 @@
 #include <mutex>
 
 #include "server/net/on_pool.h"
+#include "server/replica/group/shard_envelope.h"
 
 namespace raftkv::server {
 
@@ -52,8 +53,11 @@ Result<> PeerNetwork::start(const std::string& listen_host, PeerOptions options)
   };
   transport_ = std::make_unique<PeerTransport>(peer_loop_.get(), std::move(options),
                                                std::bind_front(&PeerNetwork::receive, this));
-  shards_.emplace(loop_, transport_->make_dialer(loop_),
-                  [this](std::string_view message) { replica_->on_shard_message(message); });
+  shards_.emplace(loop_, transport_->make_dialer(loop_), [this](std::string_view message) {
+    replica_->on_shard_message(message);
+    const ShardPeer self{replica_->state().shard().number(), replica_->consensus().id()};
+    return !ShardEnvelope(message).is_misdirected(self);
+  });
   return transport_->start();
 }
 

@@ -31,6 +31,7 @@ class Firewall:
         self.numbers = {}  # of the shard, by node
         self.blocked = set()
         self.connections = {}  # their links, by socket
+        self.detours = {}  # the node that a new connection reaches, by the node that was dialed
 
     def protect(self, shard):
         number = next(int(flag.split("=")[1]) for flag in shard.flags if flag.startswith("--shard="))
@@ -60,7 +61,7 @@ class Firewall:
         link = self.connections[near] = (self._shard_at(address[1]), self.numbers[node])
         with near, contextlib.suppress(OSError):
             if link[0] is not None and link not in self.blocked:
-                with socket.create_connection((INSIDE, node.peer_port)) as far:
+                with socket.create_connection((INSIDE, self.detours.get(node, node).peer_port)) as far:
                     threading.Thread(target=self._copy, args=(far, near), daemon=True).start()
                     self._copy(near, far)
         del self.connections[near]

@@ -5,37 +5,9 @@
 
 #include "base/wire.h"
 #include "server/replica/format/side_message.h"
+#include "server/replica/group/shard_envelope.h"
 
 namespace raftkv::server {
-namespace {
-
-// Its views point into the bytes.
-struct Envelope {
-  explicit Envelope(std::string_view bytes) {
-    WireReader in(bytes);
-    cluster_id = in.text("cluster ID");
-    to = in.varint("receiver");
-    from = ShardPeer::of(in.varint("sender"));
-    grant = {in.varint("generation"), in.varint("token")};
-    shard_id = in.text("shard ID");
-    message = in.rest();
-  }
-  bool has(SideMessageType type) const { return message.starts_with(static_cast<char>(type)); }
-  // False if the envelope is damaged.
-  bool is_for(ShardPeer node) const {
-    return !message.empty() && to == node.id() && from.shard != node.shard && from.shard != 0 &&
-           from.shard <= kShardsMax;
-  }
-
-  std::string_view cluster_id;
-  uint64_t to = 0;
-  ShardPeer from;
-  ShardGrant grant;
-  std::string_view shard_id;
-  std::string_view message;
-};
-
-}  // namespace
 
 const std::vector<Member>& ShardPeers::all() const {
   if (std::exchange(all_revision_, shard_.revision()) == shard_.revision()) return all_;
@@ -84,7 +56,7 @@ void ShardPeers::send(uint32_t number, const Topology& topology, uint32_t shard,
 }
 
 std::optional<ShardPeers::Received> ShardPeers::open(std::string_view bytes) const {
-  const Envelope envelope(bytes);
+  const ShardEnvelope envelope(bytes);
   if (!envelope.is_for({shard_.number(), consensus_.id()}) || !shard_.is_connected() ||
       envelope.cluster_id != shard_.topology().cluster_id) {
     return std::nullopt;
@@ -96,7 +68,7 @@ std::optional<ShardPeers::Received> ShardPeers::open(std::string_view bytes) con
 }
 
 std::optional<ShardPeers::Foreign> ShardPeers::open_foreign(std::string_view bytes) const {
-  const Envelope envelope(bytes);
+  const ShardEnvelope envelope(bytes);
   const bool is_gossip = envelope.has(SideMessageType::kTopology);
   if (!is_gossip && !envelope.has(SideMessageType::kRivalNotice)) return std::nullopt;
   WireReader in(envelope.message.substr(1));
@@ -109,7 +81,7 @@ std::optional<ShardPeers::Foreign> ShardPeers::open_foreign(std::string_view byt
 }
 
 std::string_view ShardPeers::probe_token(std::string_view bytes) {
-  const Envelope envelope(bytes);
+  const ShardEnvelope envelope(bytes);
   return envelope.has(SideMessageType::kProbe) ? envelope.cluster_id : std::string_view();
 }
 

@@ -8,14 +8,15 @@ import unittest
 from pathlib import Path
 
 from tests.harness.cluster import Cluster, main, until
+from tests.harness.firewall import Firewall
 from tests.harness.shards import ShardedCluster, shard_state
 from tests.harness.wire import moved_to
 from tests.integration.cluster.upgrade_test import NodeWithRelease, roll
 
 
 class Procedures(unittest.TestCase):
-    def start(self, nodes=1):
-        self.sharded = self.enterContext(ShardedCluster(2, nodes=nodes))
+    def start(self, nodes=1, **options):
+        self.sharded = self.enterContext(ShardedCluster(2, nodes=nodes, **options))
         self.shards = self.sharded.shards
         self.keys = [self.sharded.key_of(number) for number in self.shards]
         for key in self.keys:
@@ -52,6 +53,16 @@ class Procedures(unittest.TestCase):
         self.assertIn("shards create", self.sharded.run_cli("doctor", "--timeout_ms=500").stdout)
         self.sharded.create()
         self.assertEqual(moved_to(self.shards[1].nodes[0].call("GET", self.keys[1])), self.shards[2].nodes[0].address)
+        self.assert_all_is_well()
+
+    def test_a_stale_name_leads_to_another_node_for_a_while(self):
+        firewall = Firewall(self)
+        self.start(prepare=firewall.protect)
+        firewall.detours = {self.shards[2].nodes[0]: self.shards[1].nodes[0]}
+        firewall.block((1, 2))
+        firewall.block()
+        until(lambda: "peer ports" in self.sharded.run_cli("doctor").stdout, 20, "shard 2 misses shard 1", pause=0.5)
+        firewall.detours = {}
         self.assert_all_is_well()
 
     def test_the_secret_changes(self):
