@@ -73,11 +73,12 @@ std::string syntax(const NamedCommand& command) {
   return escape_table_cell(text);
 }
 
-// A container and its HELP are as old as the oldest of the other subcommands.
+// Only data commands declare a cluster version. A container and its other subcommands are as old as
+// its oldest data subcommand.
 uint32_t first_cluster_version(const NamedCommand& command) {
   uint32_t oldest = UINT32_MAX;
   for (const CommandSpec& one : (command.parent ? command.parent : command.spec)->subcommands) {
-    if (std::string_view(one.name) != "help") oldest = std::min(oldest, one.cluster_version);
+    if (one.is_data()) oldest = std::min(oldest, one.cluster_version);
   }
   return std::max(command.spec->cluster_version, oldest == UINT32_MAX ? 1 : oldest);
 }
