@@ -15,6 +15,7 @@ from pathlib import Path
 from tests.chaos.migration import Migrate, Source
 from tests.harness.cluster import CLI, HOST, ONE_LEADER, ROOT, SERVER, TIME_FACTOR, Cluster, main, until
 from tests.harness.shards import ShardedCluster
+from tests.harness.sidecar import Sidecar
 
 FREEZE = os.environ.get("RAFTKV_FREEZE") == "1"
 FLAG = re.compile(r"^  (--[\w-]+)", re.MULTILINE)
@@ -76,7 +77,9 @@ class NamesTestCase(unittest.TestCase):
     def collect_monitoring(self, node):
         node.call("NO-SUCH-COMMAND")  # the error statistics exist only after an error
         self.names.update(f"info {name}" for name in info_names(node))
-        text = metrics(node)
+        self.collect_metrics(metrics(node))
+
+    def collect_metrics(self, text):
         self.names.update(f"metric {name} {kind}" for name, kind in re.findall(r"^# TYPE (\w+) (\w+)", text, re.MULTILINE))
         for name, labels in series(text):
             self.names.update(f"label {name} {label}" for label in re.findall(r'(\w+)="', labels))
@@ -120,7 +123,7 @@ class StableNames(NamesTestCase):
             self.collect_json(cluster, "get", "changes", exit_codes=(1,))
             self.collect_json(cluster, "changes follow", "changes", "--after=0", "--count=2")
             self.collect_json(cluster, "bench", "--n=10", "--clients=1")
-            for command in ("status", "events", "changes list", "upgrade status", "upgrade finish"):
+            for command in ("status", "events", "changes list", "upgrade status", "upgrade finish --dry_run", "upgrade finish"):
                 self.collect_json(cluster, command)
             archive = self.collect_backup(cluster, cluster.home)
             for node in cluster.nodes:
@@ -133,6 +136,11 @@ class StableNames(NamesTestCase):
             self.collect_json(cluster, "backup list", "--from", cluster.wait_leader().data_dir)
         self.expect_frozen("cluster.txt")
         self.expect_documented_info()
+
+    def test_sidecar_proxy(self):
+        with Cluster(1) as cluster, Sidecar(cluster) as sidecar:
+            self.collect_metrics(sidecar.get("/metrics")[1])
+        self.expect_frozen("sidecar.txt")
 
     def test_members(self):
         def addresses(node):
