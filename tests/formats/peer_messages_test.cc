@@ -1,4 +1,4 @@
-// Every message between nodes has the bytes that release 1.0.0 sends, and those bytes are accepted.
+// Every message between nodes has the bytes of its first release, and those bytes are accepted.
 // The samples give each field a different value, so that reordered fields are detected.
 #include <gtest/gtest.h>
 #include <openssl/hmac.h>
@@ -12,6 +12,7 @@
 #include "server/process/user_watch.h"
 #include "server/proxy/proxy_link.h"
 #include "server/replica/format/summary_codec.h"
+#include "server/replica/shard/revert_check.h"
 #include "server/sentinel/sentinel_message.h"
 #include "tests/formats/samples.h"
 #include "tests/unit/server/shard/shards_fixture.h"
@@ -168,6 +169,10 @@ TEST(PeerMessages, ProxiedClients) {
   expect_frozen("client source",
                 ClientSource{"a:1", "b:2", true, false, "app", ClientChannel::kPlain},
                 encode_client_source, decode_client_source);
+  expect_frozen("client source that wants a login report",
+                ClientSource{"a:1", "b:2", true, false, "app", ClientChannel::kPlain, true},
+                encode_client_source, decode_client_source, 3);
+  expect_frozen("stopping", std::string(1, static_cast<char>(SideMessageType::kStopping)), 3);
 }
 
 ShardSummary sample_summary() {
@@ -249,6 +254,25 @@ TEST(PeerMessages, NodeReports) {
                     .errors = 35,
                     .shard_links = {{2, true, 36, 37, sample_summary()}}};
   expect_frozen("node report", report, encode_node_report, decode_node_report);
+}
+
+TEST(PeerMessages, HealthFieldsOfVersion3) {
+  NodeReport report;
+  report.damaged_snapshot = "snapshot";
+  report.transfer_error = "transfer";
+  report.log_problem = "log";
+  report.speed = NodeSpeed{1000, 2, 3, true, false, 4};
+  report.link_flaps = true;
+  for (const auto& [name, fitness] : {std::pair("slow", raft::Fitness::kSlow),
+                                      {"impaired", raft::Fitness::kImpaired},
+                                      {"unfit", raft::Fitness::kUnfit}}) {
+    report.fitness = fitness;
+    expect_frozen(fmt::format("node report: {}", name), report, encode_node_report,
+                  decode_node_report, 3);
+  }
+  ShardSummary summary = sample_summary();
+  summary.has_slot_conflict = true;
+  expect_frozen("shard summary with a slot conflict", summary, encode_summary, decode_summary, 3);
 }
 
 TEST(PeerMessages, SideMessagesOfMembers) {
@@ -336,6 +360,40 @@ TEST_F(ShardMessages, AllTypes) {
                                    {"version", kSharedVersion},
                                    {"offer", kOffer}})
     expect_frozen(fmt::format("shard {}", name), last(type));
+}
+
+TEST_F(ShardMessages, Probe) {
+  EXPECT_THAT(s.node.replica().grants().probe(1, topology("token")), StartsWith("NOLINK"));
+  exchange();
+  expect_frozen("shard probe", last(SideMessageType::kProbe), 3);
+}
+
+// Real positions depend on how writes are batched, so the shard echoes a fixed one.
+TEST_F(ShardMessages, LogPosition) {
+  create();
+  Replica& replica = s.node.replica();
+  RevertCheck check(replica.consensus(), s.state().shard(), replica.gates(),
+                    replica.read_barrier());
+  ShardPeers::Received received{};
+  received.from = {2, 1};
+  received.grant = t.record().self().grant;
+  std::string heard;
+  for (const uint64_t number : {11, 12, 300, 0, 0, 0, 0}) put_varint(heard, number);
+  check.on_position(received, heard);
+  expect_frozen("shard log position", check.position_message(2, false), 3);
+}
+
+TEST_F(ShardMessages, RivalNotice) {
+  create();
+  Shard& restored = restore(s);
+  exchange();
+  Topology rival{.cluster_id = "two"};
+  rival.predecessors.nodes.insert({"one", {"old", 17001}, false});
+  list_group(rival, 1, restored.info(), 7);
+  rival.slots.assign(SlotSet::all(), {.shard = 1, .epoch = 1});
+  ASSERT_EQ(join(restored, rival), kOk);
+  run_ms(1200);
+  expect_frozen("shard rival notice", last(SideMessageType::kRivalNotice), 3);
 }
 
 }  // namespace

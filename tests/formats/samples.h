@@ -15,11 +15,13 @@ namespace raftkv::test {
 inline constexpr uint64_t kSampleTimeUs = 1'800'000'000'000'000;
 inline constexpr char kSampleShardId[] = "0123456789abcdef0123456789abcdef01234567";
 
-// Checks that `value` is encoded as by release 1.0.0, and that decoding these bytes loses nothing.
+// Checks that `value` is encoded as by the release that defines cluster version `version`, and that
+// decoding these bytes loses nothing.
 template <typename Value, typename Encode, typename Decode>
-void expect_frozen(const std::string& name, const Value& value, Encode encode, Decode decode) {
+void expect_frozen(const std::string& name, const Value& value, Encode encode, Decode decode,
+                   int version = 1) {
   const std::string bytes = std::invoke(encode, value);
-  expect_frozen(name, bytes);
+  expect_frozen(name, bytes, version);
   const auto decoded = decode(bytes);
   ASSERT_TRUE(decoded.has_value()) << name;
   EXPECT_EQ(std::invoke(encode, *decoded), bytes) << name;

@@ -2,15 +2,18 @@
 // back until the upgrade is finished. released_files_test.py covers reading whole files.
 #include <gtest/gtest.h>
 
+#include "resp/sidecar_protocol.h"
 #include "server/auth/user_files.h"
 #include "server/peer/known_peers.h"
 #include "server/recovery/difference_record.h"
 #include "server/replica/format/digest_codec.h"
+#include "server/replica/state/once_table.h"
 #include "storage/archive/archive.h"
 #include "storage/archive/segment.h"
 #include "storage/disk/scratch_directory.h"
 #include "storage/log/identity.h"
 #include "storage/log/record.h"
+#include "storage/log/rocksdb/last_write.h"
 #include "storage/snapshot/snapshot_header.h"
 #include "tests/formats/samples.h"
 #include "tests/unit/server/command/data_world.h"
@@ -102,6 +105,16 @@ TEST(StoredRecords, SmallFilesOfADataDirectory) {
   expect_file("users");
 }
 
+TEST(StoredRecords, LastWrite) {
+  const auto scratch = storage::ScratchDirectory::create().value();
+  storage::LastWriteFile writer(scratch->path());
+  writer.open(storage::Position{1, {20, 2, 30, 3, 40, 4}, 25, 5});
+  std::ifstream file(scratch->path() + "/LAST_WRITE");
+  const std::string bytes{std::istreambuf_iterator<char>(file), {}};
+  expect_frozen("file LAST_WRITE", bytes, 3);
+  EXPECT_TRUE(storage::read_last_write(scratch->path()).has_value());
+}
+
 std::string bytes_of_part(storage::SnapshotPart& part) {
   std::string bytes;
   part.begin_scan([&](std::string_view piece) { bytes += piece; });
@@ -128,13 +141,68 @@ TEST(StoredRecords, ChangeRules) {
   ASSERT_EQ(rules.size(), 3u);
   expect_frozen("change rules of a slot move", encode_change_rules(rules), kChangeStreamsVersion);
   EXPECT_TRUE(decode_change_rules(encode_change_rules(rules)).value() == rules);
+  expect_frozen("digest of change rules", std::to_string(digest_of_rules(rules, SlotSet::all())),
+                kShardRecoveryVersion);
 
   const std::string bytes = bytes_of_part(part);
   expect_frozen(fmt::format("snapshot part {}", part.name()), bytes, kChangeStreamsVersion);
   EXPECT_EQ(server::ChangeRules::decode(bytes).value().digest(), part.digest());
 }
 
+// Receipts contain frames. A running proxy must also understand the leader of a later release.
+TEST(StoredRecords, SidecarProtocol) {
+  namespace sidecar = resp::sidecar;
+  using Kind = sidecar::FrameKind;
+  std::string frames;
+  for (const Kind kind : {Kind::kReply, Kind::kPush, Kind::kLogin, Kind::kSettings, Kind::kBlocked,
+                          Kind::kResend, Kind::kAttached, Kind::kForgotten, Kind::kRefused})
+    frames += sidecar::encode_frame(kind, "body", 1);
+  expect_frozen("sidecar frames", frames, 3);
+  std::string bits;
+  for (const sidecar::Status bit :
+       {sidecar::kInMulti, sidecar::kMultiFailed, sidecar::kWatching, sidecar::kCaching,
+        sidecar::kSilent, sidecar::kPinned, sidecar::kClosing, sidecar::kStored})
+    bits += static_cast<char>(bit);
+  expect_frozen("sidecar status bits", bits, 3);
+  expect_frozen("sidecar directives",
+                sidecar::request_of(sidecar::kReplay, sidecar::kStart, sidecar::kSend), 3);
+}
+
+TEST(StoredRecords, Receipts) {
+  server::OnceTable table;
+  const server::SessionOpenRecord limits{
+      .ttl_s = 100, .replies_max = 10, .reply_bytes_max = 1000, .sessions_max = 1};
+  const std::string frames = resp::sidecar::encode_frame(resp::sidecar::FrameKind::kReply, kOk);
+  const server::ProxyRecord record{.session = table.open(limits, kSampleTimeUs).value(),
+                                   .key = 301,
+                                   .connection = 2,
+                                   .acknowledged = 3,
+                                   .first = 4,
+                                   .end = 5,
+                                   .frames = frames};
+  expect_frozen(
+      "proxy record", record, &server::ProxyRecord::encode,
+      [](auto& bytes) { return std::optional(server::ProxyRecord::decode(bytes)); }, 3);
+  ASSERT_TRUE(table.apply(record, kSampleTimeUs));
+  // The accounted size decides whether a logged receipt is stored.
+  expect_frozen("size of a receipt", std::to_string(table.receipt_bytes()), 3);
+
+  const std::string part = bytes_of_part(table);
+  expect_frozen("sessions with a receipt", part, 3);
+  EXPECT_EQ(server::OnceTable::decode(part).value().digest(), table.digest());
+}
+
 using SnapshotParts = Shards;
+
+TEST_F(SnapshotParts, TopologyWithPredecessorsAndRuleDigests) {
+  Topology all = topology();
+  all.shards.at(2).rules_digest = 300;
+  all.predecessors.generation = 4;
+  all.predecessors.nodes.insert({"rival", {"a", 17001}, false});
+  all.predecessors.nodes.insert({"superseded", {"b", 17002}, true});
+  expect_frozen("topology", all, &Topology::encode, Topology::decode, kShardRecoveryVersion);
+  EXPECT_EQ(all.for_version(kShardRecoveryVersion - 1).encode(), topology().encode());
+}
 
 // The archive among the fixtures has all other subcommands of RAFT.SHARD.
 TEST_F(SnapshotParts, OfAReplacedShard) {

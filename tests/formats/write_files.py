@@ -17,10 +17,11 @@ from tests.harness.archiver import Archiver, online
 from tests.harness.cluster import ROOT, Cluster, newest_cluster_version, until
 from tests.harness.mixed_cluster import FLAGS, Writer
 from tests.harness.shards import ShardedCluster, shard_state
+from tests.harness.sidecar import SidecarLink
 from tests.harness.wire import ErrorReply, encode
 from tests.integration.cluster.clock_test import DAY_S, cluster_with_clocks
 from tests.integration.cluster.poison_command_test import POISON, ROOM, address_space, limit_later_processes
-from tests.integration.storage.released_files_test import restored_digests
+from tests.integration.storage.released_files_test import PROXY_SESSION_TTL_S, restored_digests
 
 YEAR_2200_S = 7_258_118_400
 LIBRARY = "#!lua name=%s\nredis.register_function('%s', function(keys) return redis.call('incr', keys[1]) end)"
@@ -76,6 +77,39 @@ def write_change_streams(target, tag):
     return slots
 
 
+def write_receipts(cluster, name):
+    """Three connections of a sidecar proxy, which has acknowledged none, some and all of their replies."""
+    session = run(cluster, f"RAFT.SESSION OPEN TTL {PROXY_SESSION_TTL_S}")
+    renew = f"RAFT.PROXY RENEW {SidecarLink.SECRET} {session}"
+    run(cluster, f"SET {name}:proxy-session {session}", renew)
+    for connection in (1, 2, 3):
+        key = f"{name}:proxied:{connection}"
+        with SidecarLink(cluster.wait_leader().address) as link:
+            assert link.attach(session, connection) == []
+            for command in ("CLIENT SETNAME app", f"GET {key}", f"INCR {key}", "MULTI", f"INCR {key}", "EXEC"):
+                link.request(*command.split())
+            link.request("EVAL", "return redis.call('incr', KEYS[1])", 1, key, acknowledged=6 if connection == 2 else 0)
+    run(cluster, f"{renew} 3 {2**64 - 1}")
+
+
+def write_options_of_version_3(cluster):
+    """The conditional writes run on absent and existing keys. RAFT.ONCE makes their replies a part of the digest."""
+    session = run(cluster, "RAFT.SESSION OPEN")
+    run(cluster, *(f"XADD limited {number}-1 field {'v' * 40}" for number in range(1, 40)), "XGROUP CREATE limited g 0")
+    run(cluster, *(f"XREADGROUP GROUP g c {limit} STREAMS limited >" for limit in ("MAXCOUNT 2", "MAXSIZE 1", "MAXSIZE 500")))
+    calls = ["INCREX bounded XX", "INCREX bounded NX", "INCRBY replaced 5", "MOVE replaced 1002 REPLACE"]
+    run(cluster, *(f"RAFT.ONCE {session} {number} {call}" for number, call in enumerate(calls * 2, 1)))
+    run(cluster, "CONFIG SET maxmemory-policy volatile-lrm")
+
+
+def write_predecessors(sharded):
+    """A rival and a superseded cluster. Nothing listens at their addresses."""
+    topology = re.search(r"(?ms)^cluster_id .*", shard_state(sharded.shards[1])["record"]).group()
+    lines = "predecessors 1\npredecessor rival 127.0.0.1 1 0\npredecessor superseded 127.0.0.1 2 1\n"
+    run(sharded.shards[1], ("RAFT.SHARD", "LEARN", topology + lines))
+    until(lambda: all(lines in shard_state(shard)["record"] for shard in sharded.shards.values()), 30, "all shards log them")
+
+
 def write_rare_records(cluster):
     """Records that remove state, a transaction, an expiry and an eviction."""
     write_other_state(cluster, "removed")
@@ -122,13 +156,14 @@ def entry_kinds(node, first):
 def write_data_directory(out):
     """A snapshot and the log after it, as kill -9 leaves them. Returns the indexes of the logged digests."""
     cluster = cluster_with_clocks(0)
-    cluster.flags += [*FLAGS, "--digest_interval_s=0", "--maxmemory=0", "--flush_keep_s=0"]
+    cluster.flags += [*FLAGS, "--digest_interval_s=0", "--maxmemory=0", "--flush_keep_s=0", "--lfu-decay-time=7"]
     with cluster:
         (node,) = cluster.nodes
         write_every_type(cluster, "snapshot")
         write_other_state(cluster, "early")
         write_change_streams(cluster, "snapshot")
-        run(node, "RAFT.CHANGES SET {snapshot}defaults", "SAVE")
+        write_receipts(cluster, "snapshot")
+        run(node, "RAFT.CHANGES SET {snapshot}defaults", "CONFIG SET maxmemory-policy allkeys-lrm", "SAVE")
         snapshot = int(node.raft()["raft_snapshot_index"])
         steps = (
             lambda: reset_clock(cluster),  # first: with the simulated clock, RocksDB cannot recover a long log
@@ -136,6 +171,8 @@ def write_data_directory(out):
             lambda: Writer(cluster, seed=1, first_database=1).round(node),
             lambda: write_change_streams(cluster, "log"),
             lambda: run(cluster, "RAFT.CHANGES SET {log}defaults"),
+            lambda: write_receipts(cluster, "log"),
+            lambda: write_options_of_version_3(cluster),
             lambda: write_rare_records(cluster),
             lambda: write_other_state(cluster, "late"),
             lambda: run(cluster, "RAFT.MEMBERS ADD 2 127.0.0.1:1 127.0.0.1:2 NOPROMOTE", "RAFT.MEMBERS REMOVE 2"),
@@ -187,6 +224,7 @@ def write_archive(out):
             run(first, "RAFT.IMPORT BEGIN token source:6379", batch, "RAFT.IMPORT END token")
             write_every_type(first, "before")
             write_other_state(first, "early")
+            write_receipts(first, "before")
             rule_slots = write_change_streams(first, "moved")
             for number in (2, 3):
                 sharded.add(number)
@@ -194,6 +232,8 @@ def write_archive(out):
             sharded.change("rebalance")
             sharded.change("move", rule_slots, "--to", 3)
             assert run(sharded.shards[3], "RAFT.CHANGES LIST"), "IMPORT and HANDOFF must have carried rules"
+            until(lambda: "\nrules " in shard_state(sharded.shards[2])["record"], 30, "a digest of rules is logged")
+            write_predecessors(sharded)
             write_every_type(sharded, "after")
             write_other_state(sharded, "late")
             catch_up(archiver, sharded)

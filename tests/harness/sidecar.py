@@ -75,6 +75,36 @@ class Sidecar:
         return int(values["raftkv_proxy_" + name])
 
 
+class SidecarLink(Connection):
+    """The proxy's end of a link (resp/sidecar_protocol.h). Unlike a real proxy, it can leave receipts unacknowledged."""
+
+    SECRET = "s" * 32
+
+    def attach(self, session, connection, first=0):
+        """Returns the stored replies from request `first` on, or None if the leader no longer has them."""
+        term = self.call("RAFT.PROXY", "LEADER").split()[0]
+        self.send("RAFT.PROXY", "ATTACH", self.SECRET, session, term, connection, first)
+        replies = []
+        while (frame := self._frame())[0] not in "KF":
+            if frame[0] == "R":
+                replies.append(frame[1])
+        self.session, self.next = session, first + len(replies)
+        self.send("START", self.next, 0, 0)
+        return replies if frame[0] == "K" else None
+
+    def request(self, *args, acknowledged=0):
+        """Returns the encoded reply."""
+        self.send("SEND", self.session, acknowledged, self.next, 1)
+        self.send(*args)
+        self.next += 1
+        return next(body for kind, body in iter(self._frame, None) if kind == "R")
+
+    def _frame(self):
+        header = self._exactly(8)
+        assert not header.startswith(b"-"), header + self._line()
+        return chr(header[0]), self._exactly(int.from_bytes(header[2:], "little"))
+
+
 def count_in(output):
     """How far `redis-cli -r -1 INCR` has counted. Fails if it has printed anything but 1, 2, 3 and so on."""
     lines = output.split("\n")[:-1]

@@ -3,14 +3,19 @@
 import glob
 import json
 import os
+import subprocess
 import tarfile
 import tempfile
+import time
 import unittest
 
 from tests.harness.archiver import offline
-from tests.harness.cluster import BUILD_DIR, ROOT, Cluster, main, until
+from tests.harness.cluster import BUILD_DIR, ROOT, SERVER, Cluster, main, until
+from tests.harness.ports import HOST, free_port_base
+from tests.harness.sidecar import SidecarLink
 
 RELEASES = sorted(glob.glob(os.path.join(ROOT, "tests", "fixtures", "version-*")))
+PROXY_SESSION_TTL_S = 10 * 365 * 86400  # the maximum
 
 
 def unpack(release, home, name):
@@ -62,7 +67,31 @@ class ReleasedFiles(unittest.TestCase):
                 else:
                     self.check_change_streams(client, b"{snapshot}")
                     self.check_change_streams(client, b"{log}")
+                if version < 3:
+                    self.assertEqual(client.call("RAFT.PROXY", "LEADER").code, "NOPROXY")
+                else:
+                    self.check_receipts(node, "snapshot")
+                    self.check_receipts(node, "log")
+                    self.assertEqual(client.call("CONFIG", "GET", "maxmemory-policy")[1], b"volatile-lrm")
+                    # The file .declared names this setting, so a start without its flag resets it.
+                    self.assertEqual(client.call("CONFIG", "GET", "lfu-decay-time")[1], b"1")
                 self.assertEqual(client.call("AUTH", "early", "secret"), "OK")
+
+    def test_the_recorded_last_write_reveals_a_truncated_log(self):
+        home = self.enterContext(tempfile.TemporaryDirectory(dir=BUILD_DIR))
+        data = unpack(RELEASES[2], home, "data")
+        os.truncate(max(glob.glob(data + "/log/*.log")), 1 << 15)
+        done = subprocess.run([SERVER, f"--data_dir={data}", f"--listen={HOST}:{free_port_base(1)}"], capture_output=True, text=True, timeout=60)
+        self.assertIn("had been synced", done.stderr)
+
+    def check_receipts(self, node, name):
+        session = int(node.call("GET", f"{name}:proxy-session"))
+        if session / 1e6 + PROXY_SESSION_TTL_S < time.time():  # the ID is the time of opening
+            return  # the session has expired, so only the digests cover its receipts
+        replies = [b"+OK\r\n", b"$-1\r\n", b":1\r\n", b"+OK\r\n", b"+QUEUED\r\n", b"*1\r\n:2\r\n", b":3\r\n"]
+        for connection, first, stored in ((1, 0, replies), (2, 0, None), (2, 6, replies[6:]), (3, 0, [])):
+            with SidecarLink(node.address) as link:
+                self.assertEqual(link.attach(session, connection, first), stored)
 
     def check_change_streams(self, client, tag):
         listed = (dict(zip(words[::2], words[1::2])) for words in client.call("RAFT.CHANGES", "LIST"))

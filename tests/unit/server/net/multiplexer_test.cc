@@ -51,7 +51,9 @@ struct CarrierEnd final : Multiplexer::Carrier {
     on_the_way += std::exchange(batch, {});
   }
   void on_open(uint64_t id, std::string_view description) override {
-    if (description != "unwelcome") streams.emplace_back(loop).stream.accept(multiplexer, id);
+    if (description != "unwelcome")
+      streams.emplace_back(loop).stream.accept(multiplexer, id,
+                                               description == "wants a login report");
   }
   void on_finished() override { finished = true; }
 
@@ -129,6 +131,18 @@ TEST_F(MultiplexerTest, TheRecordsAreThoseOfTheFirstRelease) {
   settle();
   raftkv::test::expect_frozen("proxy records to the leader", requests);
   raftkv::test::expect_frozen("proxy records from the leader", replies);
+}
+
+TEST_F(MultiplexerTest, TheLoginReportIsFrozen) {
+  std::string replies;
+  loop_.end_of_turn = [&, carry = loop_.end_of_turn] {
+    replies += server_.on_the_way;
+    carry();
+  };
+  EXPECT_TRUE(open("wants a login report").stream.reports_login());
+  server_.streams.back().stream.report_login();
+  settle();
+  raftkv::test::expect_frozen("proxy records of a login", replies, 3);
 }
 
 TEST_F(MultiplexerTest, TheRepliesOfATurnAreOneBatch) {
