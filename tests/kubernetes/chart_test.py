@@ -331,7 +331,7 @@ class Operation(ChartTest):
         run("kubectl", "delete", "pod", "bare")
 
     def test_the_sidecar_example_hides_the_loss_of_each_pod(self):
-        self.assertEqual(self.writer.call("ACL", "SETUSER", "app", "~app:*", "+@write"), "OK")
+        self.assertEqual(self.writer.call("ACL", "SETUSER", "app", "~app:*", "+incr", "+raft.session|open", "+raft.session|close"), "OK")
         example = pathlib.Path(ROOT, "packaging/kubernetes/sidecar.yaml").read_text()
         files = {name: secret("raftkv-client-tls", name) for name in ("tls.crt", "tls.key")}
         files |= {"password": Writer.PASSWORD, "sidecar.yaml": filled(example, {"REGISTRY/raftkv:VERSION": "localhost/raftkv:1", "# - ": "- "})}
@@ -339,6 +339,7 @@ class Operation(ChartTest):
             pathlib.Path(self.home, name).write_text(text)
         (commands,) = blocks_of("../using/sidecar.md", "On Kubernetes")
         self.addCleanup(run, "kubectl", "delete", "deployment/app", "secret/app-raftkv")
+        self.addCleanup(lambda: print(run("kubectl", "logs", "deployment/app", "--container=raftkv-proxy", "--tail=10", check=False)))
         run("bash", "-eo", "pipefail", "-c", f"cd {self.home}\n" + commands.replace("=ca.crt", "=ca.crt,tls.crt,tls.key"))
         run("kubectl", "rollout", "status", "deployment/app", f"--timeout={PATIENCE_S}s")
 

@@ -107,16 +107,18 @@ start() {
   done | kubectl create -f -
 }
 
-# The cluster's DNS, with the names of the pods behind headless Services.
+# The cluster's DNS, with the names of Services, and of the pods behind headless Services.
 # shellcheck disable=SC2016 # $service is a variable of the template
 serve_names() {
   local template='{{range .items}}{{$service := .metadata.name}}{{range .subsets}}{{range .addresses}}{{if .hostname}}'
-  template+='{{.ip}} {{.hostname}}.{{$service}}.default.svc.cluster.local{{"\n"}}{{end}}{{end}}{{end}}{{end}}'
+  template+='{{.ip}} {{.hostname}}.{{$service}}.default.svc.cluster.local{{"\n"}}{{end}}{{end}}{{end}}'
+  template+='{{if eq .kind "Service"}}{{if ne .spec.clusterIP "None"}}'
+  template+='{{.spec.clusterIP}} {{$service}}.default.svc.cluster.local{{"\n"}}{{end}}{{end}}{{end}}'
   : >hosts
   run dnsmasq -k -u root --no-resolv --no-hosts --addn-hosts="$work/hosts" --local=/#/ --pid-file
   # The API server ends each watch after a while. Its timeout is short here, so that every test depends on this loop.
   while :; do kubectl get endpoints --watch -o name || sleep 1; done | while read -r _; do
-    kubectl get endpoints -o go-template="$template" >hosts.new && mv hosts.new hosts && kill -HUP $!
+    kubectl get endpoints,services -o go-template="$template" >hosts.new && mv hosts.new hosts && kill -HUP $!
   done
 }
 
