@@ -2,7 +2,7 @@
 
 import time
 
-from tests.chaos.chaos_cluster import TIME_FACTOR, ConnectionLost, ErrorReply
+from tests.chaos.chaos_cluster import START_S, TIME_FACTOR, ConnectionLost, ErrorReply
 from tests.chaos.faults import Fault
 
 # More nodes would only slow down the others on the same machine.
@@ -47,7 +47,7 @@ class Members(Fault):
 
     def heal(self):
         """Takes over the members from the leader's list, as an administrator would."""
-        members = self.cluster.member_ids(ANSWER_S)
+        members = self.cluster.member_ids(START_S)  # after a rolling restart, all nodes may still be replaying their logs
         if self.added is not None and self.added.id in members:
             self.added.removed = False
             self.arena.monitor.watch(self.added)
