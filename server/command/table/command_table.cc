@@ -317,11 +317,14 @@ std::span<const CommandSpec> CommandTable::by_id() const {
 }
 
 std::string needs_upgrade_error(const CommandSpec& spec, uint32_t cluster_version) {
+  // RAFT.SETTING is the form of CONFIG SET in the log, so the client does not know that name.
+  const std::string_view name = spec.operation == StateOperation::kChangeSettings
+                                    ? std::string_view("config|set")
+                                    : CommandTable::instance().full_name(spec);
   return fmt::format(
       "ERR '{}'{} requires a cluster version newer than {}; "
       "once all nodes are running the new release, run 'raftkv-cli upgrade finish'",
-      CommandTable::instance().full_name(spec),
-      spec.cluster_version > cluster_version ? "" : " with these arguments", cluster_version);
+      name, spec.cluster_version > cluster_version ? "" : " with these arguments", cluster_version);
 }
 
 }  // namespace raftkv::server

@@ -132,7 +132,7 @@ class OtherClusters(unittest.TestCase):
                 *("INCREX n NX", "INCREX n XX", "MOVE k 1 REPLACE", "CONFIG SET maxmemory-policy volatile-lrm"),
                 *("XREADGROUP GROUP g c MAXCOUNT 1 STREAMS s >", "XREADGROUP GROUP g c BLOCK 0 MAXSIZE 1 STREAMS s >"),
             ):
-                self.assertIn("requires a cluster version newer than 2", cluster.call(*line.split()), line)
+                self.assertRegex(cluster.call(*line.split()), f"^ERR '{line.split()[0].lower()}.* requires a cluster version newer than 2")
             self.assertEqual(cluster.call("CONFIG", "GET", "maxmemory-policy")[1], b"noeviction")
 
     def test_lrm_evicts_the_least_recently_modified_key_even_if_it_is_read(self):
