@@ -130,6 +130,7 @@ class ChangeRulesCommand : public ChangeStreamCommand {
     nlohmann::json object = {{"ok", true}, {"streams", done}};
     if (dry_run_) object["dry_run"] = true;
     if (common.json) console.out(dump(object));
+    if (dry_run_ && !common.json) console.err("Dry run: nothing was changed.\n");
     return kExitOk;
   }
 };

@@ -99,7 +99,8 @@ class DryRuns(RunbookTestCase):
         self.must(create)
         before = self.must("changes list")
         self.must(f"{create} --only=del --replace --dry_run")
-        self.assertEqual(self.must("changes delete events --all_parts --dry_run").split(), [first, last])
+        printed = self.must("changes delete events --all_parts --dry_run")
+        self.assertCountEqual(printed.splitlines(), [first, last, "Dry run: nothing was changed."])
         self.both_refused("changes delete events", "--all_parts")
         self.assertEqual(self.must("changes list"), before)
 
