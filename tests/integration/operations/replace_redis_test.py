@@ -280,6 +280,8 @@ class Ports(InFolder):
             with self.running(awaited="Continuing without this port") as node:
                 until(lambda: call("SET", "x", 1, port=7001) == "OK", 30, "the client port serves")
             self.assertNotIn(READY, node.log())
+        markers = {".redis-style", ".port-was-busy"}  # later releases must find them under these names
+        self.assertLessEqual(markers, set(os.listdir(self.home / "raftkv-data")))
 
     def test_a_directory_of_another_kind_of_start_gets_no_new_port_unless_asked(self):
         for words in ["--protected_mode=false"], []:

@@ -114,6 +114,14 @@ class StableNames(NamesTestCase):
             self.names.update(f"config {name.decode()}" for name in cluster.call("CONFIG", "GET", "*")[::2])
         self.expect_frozen("flags.txt")
 
+    def test_finding_rules_and_error_codes(self):
+        """Each of these names appears only after a particular fault, so they are read from the tables in the source."""
+        rules = Path(ROOT, "base/finding_rule.h").read_text(encoding="utf-8")
+        self.names.update(f"rule {name}" for name in re.findall(r'\{Rule::k\w+, "(.+?)"', rules))
+        errors = Path(ROOT, "client/cli/commands/command.cc").read_text(encoding="utf-8")
+        self.names.update(f"error {name}" for name in re.findall(r'return \{\s*"(\w+)"', errors))
+        self.expect_frozen("codes.txt")
+
     def test_data_and_monitoring(self):
         with Cluster(2, ONE_LEADER) as cluster:
             self.collect_json(cluster, "changes create", "changes", "--prefix=k", "--values=100")
@@ -129,7 +137,8 @@ class StableNames(NamesTestCase):
             for node in cluster.nodes:
                 self.collect_monitoring(node)
             self.collect_json(cluster, "backup end", "--to", archive)
-            self.collect_json(cluster, "changes delete", "changes")
+            for command in ("changes delete --dry_run", "changes delete", "changes create --dry_run"):
+                self.collect_json(cluster, command, "changes")
             for command in ("import --dry_run", "import"):
                 self.collect_json(cluster, command, "--file", f"{cluster.home}/exported.rdb", "--replace")
             cluster.call("FLUSHALL")
