@@ -30,7 +30,7 @@ class ClusterChange {
                             const std::string& peer);
   Outcome promote(uint64_t id, bool force);
   Outcome update(uint64_t id, const std::string& client, const std::string& peer, bool force);
-  // Transfers leadership to `target`; 0: to the most up-to-date voter.
+  // Transfers leadership to `target`; 0: to the most suitable voter.
   Outcome transfer(uint64_t target);
 
   // Returns the current membership. This and the changes fail after some seconds without a leader,

@@ -363,7 +363,7 @@ class ReplaceCommand : public ChangeCommand {
 class TransferCommand : public ChangeCommand {
  protected:
   void declare_own_flags(Flags& flags) override {
-    flags.node_id("to", &target_, "the new leader (default: the most up-to-date node)");
+    flags.node_id("to", &target_, "the new leader (default: the most suitable voter)");
   }
   ClusterChange::Outcome execute(ClusterChange& change) override {
     return change.transfer(static_cast<uint64_t>(target_));

@@ -132,7 +132,7 @@ std::span<const CommandSpec> compatibility_commands() {
        .remark = "Returns `OK` as soon as the transfer starts; "
                  "use `RAFT.TRANSFER` to wait for completion. "
                  "`FORCE` is not supported, because it could lose acknowledged writes. "
-                 "The transfer is abandoned after an election timeout, regardless of `TIMEOUT`.",
+                 "`TIMEOUT` is ignored: the leader itself abandons a transfer that stalls.",
        .audited = true},
       {.name = "bgrewriteaof",
        .arity = 1,

@@ -355,7 +355,7 @@ std::span<const CommandSpec> raft_commands() {
        .keys = {},
        .session = SessionOperation::kTransferLeadership,
        .group = "raft",
-       .summary = "Transfers leadership to the specified node, or to the most up-to-date voter.",
+       .summary = "Transfers leadership to the specified node, or to the most suitable voter.",
        .since = "7.0.0",
        .complexity = "O(1)",
        .arguments = kTransferArguments,

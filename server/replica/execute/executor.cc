@@ -247,7 +247,7 @@ void Executor::expire_keys() {
     expiry_lags_ = data::is_due(state_.next_expiry(), item_.replay_inputs().time_ms());
     next_expiry_us_ = began_us + consensus_.options().expire_interval_us;
     if (expiry_lags_) {
-      // Clients keep at least a third of the time.
+      // Leave clients a third of the time, unless that would delay the next regular run.
       consensus_.read_clock();
       const raft::MonotonicUs now = consensus_.monotonic_us();
       next_expiry_us_ = std::min(next_expiry_us_, now + (now - began_us) / 2);

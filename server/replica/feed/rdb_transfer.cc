@@ -29,7 +29,7 @@ constexpr std::string_view kForwardedAuxFields[] = {"redis-ver", "redis-bits", "
 constexpr uint64_t kLargeRecordBytes = uint64_t{1} << 20;
 std::mutex large_record_mutex;
 // After a record of this size, freed memory is returned to the OS at once. The allocator would keep
-// each thread's freed pages for a minute.
+// each thread's freed pages until their decay time has passed.
 constexpr uint64_t kPurgedRecordBytes = uint64_t{16} << 20;
 
 std::unexpected<ReplicationObstacle> unreadable_snapshot_error(std::string_view why) {
