@@ -91,7 +91,8 @@ class DryRuns(RunbookTestCase):
     def test_changes(self):
         self.start(2)
         create = "changes create events --parts=2"
-        first, last = self.must(f"{create} --dry_run").split()
+        first, last, notice = self.must(f"{create} --dry_run").splitlines()
+        self.assertEqual(notice, "Dry run: nothing was changed.")
         self.sharded.call("SET", last, "a string")
         self.both_refused(create, "holds another type")
         self.assertNotIn(first, self.must("changes list"))
@@ -99,8 +100,7 @@ class DryRuns(RunbookTestCase):
         self.must(create)
         before = self.must("changes list")
         self.must(f"{create} --only=del --replace --dry_run")
-        printed = self.must("changes delete events --all_parts --dry_run")
-        self.assertCountEqual(printed.splitlines(), [first, last, "Dry run: nothing was changed."])
+        self.assertEqual(self.must("changes delete events --all_parts --dry_run").splitlines(), [first, last, notice])
         self.both_refused("changes delete events", "--all_parts")
         self.assertEqual(self.must("changes list"), before)
 
