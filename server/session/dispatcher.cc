@@ -160,7 +160,7 @@ Execution Dispatcher::set_shared(const CommandSpec& spec, Args args, Args settin
         &spec);
   }
   if (!context_.replies.drained()) return context_.wait.begin(WaitReason::kDrained);
-  const std::string error = change_node_settings(context_.requester.host, own);
+  const std::string error = change_node_settings(context_.requester.host, context_.client, own);
   if (!error.empty()) return context_.refuse(error, &spec);
   context_.replica.access().audit().command(acl::Audit::describe(context_.client, spec, args));
   return execute(setting);

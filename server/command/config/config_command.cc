@@ -73,6 +73,13 @@ std::vector<Setting> settings_matching(const Host& host, const SettingFilter& wa
   return settings;
 }
 
+// The value as `client` sees it, because the standalone port imitates a single Redis server.
+std::string reported_value(const Host& host, const ClientState& client, const Setting& setting) {
+  if (client.standalone && setting.name == "cluster-enabled") return "no";
+  if (client.standalone && setting.name == "port") return reported_port(host, client);
+  return setting.value;
+}
+
 // True for pairs of seconds and changes.
 bool is_save_schedule(std::string_view value) {
   size_t count = 0;
@@ -101,7 +108,8 @@ std::optional<std::string_view> check_ignored_setting(std::string_view name,
 }
 
 // The changes that a CONFIG SET asks for, or the error. Nothing is changed before all is checked.
-Result<std::vector<SettingChange>> plan_changes(const Host& host, Args pairs) {
+Result<std::vector<SettingChange>> plan_changes(const Host& host, const ClientState& client,
+                                                Args pairs) {
   std::vector<SettingChange> changes;
   std::set<std::string> named;
   for (size_t i = 0; i + 1 < pairs.size(); i += 2) {
@@ -121,7 +129,7 @@ Result<std::vector<SettingChange>> plan_changes(const Host& host, Args pairs) {
       continue;
     }
     // Tools set the values that they need. That succeeds if the setting has this value already.
-    if (!setting->writable && !same_word(setting->value, pairs[i + 1])) {
+    if (!setting->writable && !same_word(reported_value(host, client, *setting), pairs[i + 1])) {
       return std::unexpected(config_set_failure(name, "can't set immutable config"));
     }
     if (setting->writable) changes.push_back({name, pairs[i + 1]});
@@ -150,12 +158,9 @@ void config_get(LocalContext& context) {
            !(standalone && name == kPerNodeSetting);
   });
   context.reply.map(found.size());
-  for (Setting& setting : found) {
-    if (standalone && setting.name == "cluster-enabled") setting.value = "no";
-    if (standalone && setting.name == "port")
-      setting.value = reported_port(context.host, context.client);
+  for (const Setting& setting : found) {
     context.reply.bulk(setting.name);
-    context.reply.bulk(setting.value);
+    context.reply.bulk(reported_value(context.host, context.client, setting));
   }
 }
 
@@ -167,7 +172,7 @@ void config_set(LocalContext& context) {
       refuse_at_standalone_port(context, kPerNodeSetting)) {
     return;
   }
-  const std::string error = change_node_settings(context.host, pairs);
+  const std::string error = change_node_settings(context.host, context.client, pairs);
   if (!error.empty()) return context.reply.error(error);
   context.reply.ok();
 }
@@ -197,8 +202,8 @@ std::string config_set_failure(std::string_view name, std::string_view reason) {
                      reason);
 }
 
-std::string change_node_settings(Host& host, Args pairs) {
-  const auto changes = plan_changes(host, pairs);
+std::string change_node_settings(Host& host, const ClientState& client, Args pairs) {
+  const auto changes = plan_changes(host, client, pairs);
   if (!changes) return changes.error().text;
   const auto changed = host.settings.change(*changes);
   return changed ? "" : config_set_failure(changed.error().name, changed.error().reason);

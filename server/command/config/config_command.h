@@ -14,7 +14,7 @@ std::span<const CommandSpec> config_subcommands();
 
 // Applies CONFIG SET's name-value `pairs` to this node, all or none. None may be a cluster-wide
 // setting. Returns the error, or "".
-std::string change_node_settings(Host& host, Args pairs);
+std::string change_node_settings(Host& host, const ClientState& client, Args pairs);
 std::string config_set_failure(std::string_view name, std::string_view reason);
 
 // The port that INFO and CONFIG GET report. A TCP client of the standalone port gets the port that

@@ -235,6 +235,17 @@ class Ports(InFolder):
             self.assertIn(f"tcp_port:{reported}", str(call("INFO", "server", port=port)))
         self.assertIn("0.0.0.0", setting("bind").split())
 
+    def test_every_setting_accepts_the_value_that_the_connection_reports(self):
+        self.start("--unixsocket", "socket")
+        for port in 6379, 7001, str(self.home / "socket"):
+            reported = call("CONFIG", "GET", "*", port=port)
+            for name, value in zip(reported[::2], reported[1::2]):
+                with self.subTest(port=port, name=name):
+                    self.assertEqual(call("CONFIG", "SET", name, value, port=port), "OK")
+        # With a cluster-wide setting, the command takes another path.
+        self.assertEqual(call("CONFIG", "SET", "port", 6379, "maxmemory-samples", 7), "OK")
+        self.assertIn("immutable", call("CONFIG", "SET", "port", 6380))
+
     def test_instances_differ_only_in_port_and_dir(self):
         ports = {6379, 7001, 65535}
         for port in ports:
