@@ -8,7 +8,7 @@ import time
 import unittest
 
 from tests.chaos.faults import between
-from tests.harness.cluster import TIME_FACTOR, main, until
+from tests.harness.cluster import LIMITS_MS, TIME_FACTOR, main, until
 from tests.integration.cluster.slow_disks_test import faulty_cluster, repeating, serves
 
 # Findings that would send the operator to the wrong node or resource.
@@ -84,6 +84,8 @@ class PersistentFaults(unittest.TestCase):
     def check(self, fault, rule, *, on_leader=False, idle=False, nodes=5, spare=1):
         """`spare`: how many nodes the doctor must allow to stop."""
         flags = ["--shard_id=" + "c" * 40, "--log_tail_entries=0"]
+        if fault is slow_links:  # the doctor compares round trips with this timeout, so TIME_FACTOR must not extend it
+            flags.append(f"--election_timeout_ms={LIMITS_MS['election_timeout_ms']}")
         with faulty_cluster(nodes, flags, own_disks=fault is full_disk) as cluster, contextlib.ExitStack() as stack:
             self.assertTrue(serves(cluster))
             node = cluster.wait_leader() if on_leader else cluster.followers()[0]
