@@ -1,11 +1,14 @@
 """Writers that put load on a cluster, each in a process of its own. They record what became of each write."""
 
+import json
 import multiprocessing
 import os
 import pickle
 import signal
+import subprocess
 import time
 
+from tests.harness.cluster import CLI, TIME_FACTOR
 from tests.harness.wire import Connection, ConnectionLost, ErrorReply, encode, moved_to
 
 
@@ -211,3 +214,40 @@ def check_writes(test, cluster, records):
     torn = [key for key, value in unknown.items() if found[key] not in (None, value)]
     test.assertEqual(torn[:10], [], "writes of unknown outcome left something else behind")
     return len(acknowledged), len(refused), len(unknown)
+
+
+class Bench:
+    """The bundled client as load, which checks its writes at the end: raftkv-cli bench --verify."""
+
+    def __init__(self, cluster, seconds, clients=3, *flags):
+        self.seconds = round(seconds * TIME_FACTOR)
+        self.process = subprocess.Popen(
+            [CLI, "bench", "--nodes", cluster.node_list, "--json", "--verify", "--duration_s", str(self.seconds)]
+            + ["--clients", str(clients), "--timeout_ms", str(round(10000 * TIME_FACTOR)), *flags],
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            text=True,
+        )
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        if self.process.poll() is None:
+            self.process.kill()
+            self.process.wait()
+
+    def finish(self):
+        out, err = self.process.communicate(timeout=self.seconds + 60 * TIME_FACTOR)
+        outcome = json.loads(out)
+        outcome["said"] = err
+        return outcome
+
+    def check(self, test):
+        """Checks that no command has failed, and that each acknowledged write was read back."""
+        outcome = self.finish()
+        failures = (outcome["errors"], outcome["unknown"], outcome["lost"])
+        test.assertEqual(failures, (0, 0, 0), (outcome["first_error"], outcome["said"]))
+        test.assertGreater(outcome["verified"], 0)
+        test.assertEqual(outcome["verified"], outcome["writes"])
+        return outcome

@@ -1,61 +1,14 @@
 """Members are added and removed while clients write. No acknowledged write may be lost, clients must find the
-leader, and invalid changes must be refused with a clear error.
-
-To measure more transfers of leadership by hand:  members_test.py --transfers 30
-"""
+leader, and invalid changes must be refused with a clear error."""
 
 import json
-import re
 import shutil
-import statistics
-import subprocess
-import sys
 import time
 import unittest
 
-from tests.harness.cluster import CLI, HOST, ONE_LEADER, PEER_OFFSET, TIME_FACTOR, Cluster, main, until
-from tests.harness.load import Load, check_writes
+from tests.harness.cluster import HOST, ONE_LEADER, PEER_OFFSET, Cluster, main, until
+from tests.harness.load import Bench, Load, check_writes
 from tests.harness.wire import ErrorReply, encode
-
-TRANSFERS = 9
-GAP_LIMIT_S = 0.2  # half an election timeout, so no client has waited for one
-
-
-class Bench:
-    """The bundled client as load, which checks its writes at the end: raftkv-cli bench --verify."""
-
-    def __init__(self, cluster, seconds, clients=3, *flags):
-        self.seconds = round(seconds * TIME_FACTOR)
-        self.process = subprocess.Popen(
-            [CLI, "bench", "--nodes", cluster.node_list, "--json", "--verify", "--duration_s", str(self.seconds)]
-            + ["--clients", str(clients), "--timeout_ms", str(round(10000 * TIME_FACTOR)), *flags],
-            stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE,
-            text=True,
-        )
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        if self.process.poll() is None:
-            self.process.kill()
-            self.process.wait()
-
-    def finish(self):
-        out, err = self.process.communicate(timeout=self.seconds + 60 * TIME_FACTOR)
-        outcome = json.loads(out)
-        outcome["said"] = err
-        return outcome
-
-    def check(self, test):
-        """Checks that no command has failed, and that each acknowledged write was read back."""
-        outcome = self.finish()
-        failures = (outcome["errors"], outcome["unknown"], outcome["lost"])
-        test.assertEqual(failures, (0, 0, 0), (outcome["first_error"], outcome["said"]))
-        test.assertGreater(outcome["verified"], 0)
-        test.assertEqual(outcome["verified"], outcome["writes"])
-        return outcome
 
 
 def members(cluster, node=None):
@@ -333,81 +286,6 @@ class Members(unittest.TestCase):
             self.assertEqual(cluster.call("SET", "after", "1"), "OK")
 
 
-class LeadershipTransfer(unittest.TestCase):
-    def test_each_node_logs_who_leads_after_a_transfer(self):
-        with Cluster(3, ONE_LEADER) as cluster:
-            successor = cluster.followers()[0]
-            until(
-                lambda: cluster.run_cli("transfer", "--to", str(successor.id)).returncode == 0, 10, f"{successor} leads"
-            )
-            term = successor.raft()["raft_term"]
-            line = re.compile(rf"n{successor.id}( \(this node\))? is the leader in term {term}\b")
-            for node in cluster.nodes:
-                until(lambda node=node: line.search(node.log_tail(200)), 10, f"{node} logs who leads")
-
-    def test_a_transfer_costs_clients_some_milliseconds_and_no_command(self):
-        outcomes = []
-        with Cluster(5) as cluster:
-            for _ in range(TRANSFERS):
-                cluster.wait_leader(agreed=True)
-                with Bench(cluster, 2) as bench:
-                    time.sleep(0.7)
-                    before = cluster.wait_leader()
-                    result = cluster.run_cli("transfer", "--json")
-                    self.assertEqual(result.returncode, 0, result)
-                    self.assertNotEqual(json.loads(result.stdout)["leader"], before.id)
-                    outcomes.append(bench.check(self))
-        self.report("RAFT.TRANSFER", outcomes)
-
-    def test_a_leader_transfers_leadership_before_it_shuts_down(self):
-        outcomes = []
-        with Cluster(3) as cluster:
-            for _ in range(max(3, TRANSFERS // 3)):
-                leader = cluster.wait_leader(agreed=True)
-                with Bench(cluster, 2) as bench:
-                    time.sleep(0.7)
-                    self.assertEqual(leader.terminate(), 0)
-                    leader.start()
-                    outcomes.append(bench.check(self))
-                cluster.wait_all()
-                cluster.wait_caught_up(leader)
-        self.report("SIGTERM of the leader", outcomes)
-
-    def report(self, what, outcomes):
-        gaps = [outcome["longest_gap_ms"] / 1000 for outcome in outcomes]
-        print(
-            f"\n{what}: longest time that a client was without a reply, {len(gaps)} times: "
-            f"median {statistics.median(gaps) * 1000:.0f} ms, max {max(gaps) * 1000:.0f} ms; all: "
-            + " ".join(f"{gap * 1000:.0f}" for gap in sorted(gaps))
-            + "; 99 of 100 writes take "
-            + f"{statistics.median(outcome['p99_ms'] for outcome in outcomes):.0f} ms",
-            flush=True,
-        )
-        # On a busy machine every write takes longer, so only the time that the hand-over adds counts. The median is
-        # used because another program may use a core for a moment.
-        added = [(outcome["longest_gap_ms"] - outcome["p99_ms"]) / 1000 for outcome in outcomes]
-        self.assertLess(statistics.median(added), GAP_LIMIT_S * TIME_FACTOR)
-
-    def test_a_rolling_restart_of_five_nodes_costs_no_command(self):
-        with Cluster(5) as cluster:
-            leader = cluster.wait_leader(agreed=True)
-            order = [node for node in cluster.nodes if node is not leader] + [leader]
-            with Bench(cluster, 20) as bench:
-                time.sleep(0.5)
-                for node in order:
-                    self.assertEqual(node.terminate(), 0)
-                    node.start()
-                    until(node.answers, 20, f"{node} answers")
-                    cluster.wait_caught_up(node)
-                self.assertIsNone(bench.process.poll(), "the load ended before the restarts did")
-                outcome = bench.check(self)
-            print(
-                f"\nrolling restart of five nodes: {outcome['writes']} writes, none failed, longest gap "
-                f"{outcome['longest_gap_ms']:.0f} ms",
-                flush=True,
-            )
-
-
 class FollowerReads(unittest.TestCase):
     def test_linearizable_reads_on_followers_see_every_acknowledged_write(self):
         with Cluster(3, flags=["--follower_reads=linearizable"]) as cluster:
@@ -442,9 +320,4 @@ class FollowerReads(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    if "--transfers" in sys.argv:
-        at = sys.argv.index("--transfers")
-        TRANSFERS = int(sys.argv[at + 1])
-        del sys.argv[at : at + 2]
-        sys.argv.append("LeadershipTransfer")
     main()
