@@ -123,6 +123,20 @@ def short_lives(r):
     return commands
 
 
+def unusual_numbers(_seed):
+    """The writes whose numeric arguments reach the replica, in notations that not all servers accept. One round for each."""
+    setup = ["FLUSHALL", "ZADD z -inf a 0 b 5e-324 c 0.1 d 1 e 2 f inf g", "RPUSH l a b a", "SET n 1"]
+    setup += ["XADD x 1-1 f v", "XGROUP CREATE x g 0", "XREADGROUP GROUP g c STREAMS x >"]
+    writes = ["ZREMRANGEBYSCORE z (? inf", "ZREMRANGEBYSCORE z -inf (?", "ZADD z 3 h 4 i", "ZREMRANGEBYSCORE z ? ?"]
+    writes += ["ZREMRANGEBYRANK z ? ?", "ZPOPMIN z ?", "ZPOPMAX z ?", "ZMPOP ? z MIN COUNT ?"]
+    writes += ["LSET l ? c", "LREM l ? a", "LTRIM l 0 ?", "LPOP l ?", "RPOP l ?", "LMPOP ? l LEFT COUNT ?"]
+    writes += ["INCRBY n ?", "DECRBY m ?", "SETRANGE s ? v", "SETBIT s ? ?", "BITFIELD s SET u? #? ?", "COPY n c DB ?", "MOVE n ?"]
+    writes += ["XACK x g ?-?", "XSETID x ?-9 MAXDELETEDID ?-2", "XSETID x ?-10 ENTRIESADDED ?", "SWAPDB 0 ?"]
+    numbers = ["1", "+1", "01", " 1", "1 ", "1.", "1\0x", "", "-0", ".1", "0x1", "0x1p-1074", "1e-999", "1e999", "-Infinity"]
+    for number in numbers:
+        yield [[word.replace("?", number) for word in line.split()] for line in setup + writes]
+
+
 def generated_rounds(seed, count, field_ttls):
     """Lists of commands, each of which begins with empty databases."""
     r = random.Random(seed)
@@ -213,6 +227,9 @@ class Follows:
                 yield [["FLUSHALL"], *(words for _ in range(1000) for words in (["MULTI"], calls.one(), ["EXEC"]))]
 
         self.follow(of_seed)
+
+    def test_numbers_in_any_notation_leave_equal_data(self):
+        self.follow(unusual_numbers)
 
     def follow(self, rounds_of):
         replica = self.start_replica()

@@ -300,6 +300,9 @@ enum class Propagation : uint8_t {
   kLibrary,     // FUNCTION LOAD
   kNothing,     // a replica has no such state
   kExpiration,  // not a command: the deletion of expired keys and fields
+  // The command itself, with these arguments in canonical notation. Servers disagree on others.
+  kScoreBounds,
+  kStreamIds,
 };
 
 // Numbers all commands and subcommands from 0, as an index for arrays. It differs between releases,

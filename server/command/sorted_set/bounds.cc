@@ -86,4 +86,11 @@ Range range_of(ArgReader& in, RangeBy by, std::string_view low, std::string_view
   return {.by = by, .low = bound_of(low), .high = bound_of(high)};
 }
 
+std::string canonical_score_bound(std::string_view text) {
+  const std::optional<Bound> bound = score_bound(text);
+  if (!bound) return std::string(text);
+  data::ScoreBuffer buffer;
+  return std::string(bound->excluded ? "(" : "").append(data::score_text(bound->score, buffer));
+}
+
 }  // namespace raftkv::server::sorted_set

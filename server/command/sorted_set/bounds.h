@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <string_view>
 
 #include "server/command/args/number_args.h"
@@ -34,5 +35,8 @@ struct Range {
 };
 
 Range range_of(ArgReader& in, RangeBy by, std::string_view low, std::string_view high);
+
+// Rewrites a score bound in decimal notation: "(0x10" becomes "(16". Invalid text is unchanged.
+std::string canonical_score_bound(std::string_view text);
 
 }  // namespace raftkv::server::sorted_set

@@ -325,7 +325,7 @@ std::span<const CommandSpec> commands() {
        .flags = kWrite,
        .keys = one_key(kKeyRw | kKeyDelete),
        .data = sorted_set::zremrangebyscore,
-       .propagation = Propagation::kVerbatim,
+       .propagation = Propagation::kScoreBounds,
        .group = "sorted-set",
        .summary = "Removes the members in a score range.",
        .since = "1.2.0",

@@ -5,6 +5,8 @@
 #include "base/shard/mover_frames.h"
 #include "server/command/core/local_text.h"
 #include "server/command/core/pattern_results.h"
+#include "server/command/sorted_set/bounds.h"
+#include "server/command/stream/ids.h"
 #include "server/replica/effects/json_commands.h"
 
 namespace raftkv::server {
@@ -199,6 +201,10 @@ void WriteRecorder::send(const DataContext& context) {
       return send_unblocked(context);
     case Propagation::kMove:
       return send_move(context);
+    case Propagation::kScoreBounds:
+      return send_score_bounds(context);
+    case Propagation::kStreamIds:
+      return send_stream_ids(context);
     case Propagation::kTtl:
       return for_writers_of(args[1], [&](RecordingWriter& out) {
         KeyPropagator(context, context.database, args[1], out).send_ttl();
@@ -243,6 +249,25 @@ void WriteRecorder::send_move(const DataContext& context) {
   const std::string_view deletion[] = {"DEL", context.args[1]};
   if (context.args.size() > 3) send_command(events_.back().database, deletion);
   send_command(context.database, context.args.first(3));
+}
+
+// Valkey 9 rejects some bounds that Redis accepts, such as hexadecimal ones.
+void WriteRecorder::send_score_bounds(const DataContext& context) {
+  const std::string low = sorted_set::canonical_score_bound(context.args[2]);
+  const std::string high = sorted_set::canonical_score_bound(context.args[3]);
+  const std::string_view words[] = {context.args[0], context.args[1], low, high};
+  send_command(context.database, words);
+}
+
+// For XACK and XSETID. Redis would ignore a sequence number that follows a zero byte.
+void WriteRecorder::send_stream_ids(const DataContext& context) {
+  std::vector<std::string> words(context.args.begin(), context.args.end());
+  const bool is_xack = upper_word(words[0]) == "XACK";
+  for (size_t i = is_xack ? 3 : 2; i < words.size(); ++i) {
+    if (!is_xack && i != 2 && upper_word(words[i - 1]) != "MAXDELETEDID") continue;
+    if (const auto id = stream::parse_id(words[i])) words[i] = stream::id_text(*id);
+  }
+  send_command(context.database, std::vector<std::string_view>(words.begin(), words.end()));
 }
 
 // A shard gets the command itself, which costs it what it has cost here. One command for each

@@ -76,6 +76,8 @@ class WriteRecorder final : private KeyListener, private data::EditWatcher {
   void send_values(const DataContext& context);
   void send_unblocked(const DataContext& context);
   void send_move(const DataContext& context);
+  void send_score_bounds(const DataContext& context);
+  void send_stream_ids(const DataContext& context);
   void send_elements(const DataContext& context);
   void send_json_to_shard(const DataContext& context);
 
