@@ -85,6 +85,7 @@ check reached fencing NEVER=healthy_shard_stops JUDGE_WITHOUT_ROUND
 check reached fencing NEVER=healthy_shard_stops ALWAYS_SUPERSEDE
 check reached fencing NEVER=current_disks_are_rejected REPORT_UNCHECKED
 check reached fencing NEVER=rival_is_ignored FORGET_PREDECESSOR
+check reached fencing NEVER=newer_shard_is_never_found SILENT_WHEN_STOPPED
 
 check safe addresses
 check reached addresses NEVER=addresses_change

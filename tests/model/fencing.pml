@@ -6,7 +6,8 @@
  * may arrive arbitrarily late, and a deposed leader with an old state may receive messages. One
  * disaster happens: shard B is reverted to a copy of its disks, or the cluster is restored as a
  * second cluster while its shards keep running. The copy may hold elections, and B may later return
- * to its current disks. The restored cluster may restart before it has contact.
+ * to its current disks. The restored cluster may restart before it has contact. If its backup
+ * predates B, it learns of B from an answer of A, which may be lost.
  *
  * Each of these switches takes one rule out of the design:
  *   HANDOFF_WITHOUT_LINK  a shard hands a slot off to a shard that does not hear it
@@ -20,6 +21,7 @@
  *   ALWAYS_SUPERSEDE      every restored cluster stops its predecessor
  *   REPORT_UNCHECKED      a leader reports its term before it has heard what the other shard knows
  *   FORGET_PREDECESSOR    the addresses of the predecessor are kept only in memory
+ *   SILENT_WHEN_STOPPED   a shard that has stopped serving does not answer the restored cluster
  */
 
 #define A 0
@@ -43,13 +45,18 @@ bool linked, reverted;
 /* B has raised its epoch since the revert. Two owners may then only be reported, not resolved. */
 bool has_diverged;
 byte fences, handoffs;
-bool restored, supersedes, reported, knows_predecessor;
+bool restored, supersedes, reported, knows_predecessor, knows_b;
 /* The copy of B has heard A, and found no evidence. If so, it has become the shard. */
 bool copy_is_checked;
 /* A has recorded a position or revision of the copy, which is later than any of the current disks. */
 bool copy_is_recorded;
 
 #define serves(g) (!stopped[g] && shard[g].owner == g)
+#ifdef SILENT_WHEN_STOPPED
+#define answers(g) (!stopped[g])
+#else
+#define answers(g) true
+#endif
 
 /* What must never happen. */
 #define slot_is_stranded (!linked && !reverted && shard[A].owner == B && shard[B].owner == A)
@@ -58,13 +65,15 @@ bool two_owners_after_contact;
 bool serves_without_keys;
 bool lost_write_is_ignored;
 bool rival_is_ignored;
+#define newer_shard_is_never_found (restored && !knows_b && serves(B) && !answers(A))
 #define current_disks_are_rejected (copy_is_recorded && !copy_is_checked)
 /* What must be possible. */
 #define slot_has_returned (serves(A) && handoffs == 2)
 
 #ifndef NEVER
 #define NEVER (slot_is_stranded || healthy_shard_stops || two_owners_after_contact || \
-               serves_without_keys || lost_write_is_ignored || rival_is_ignored || current_disks_are_rejected)
+               serves_without_keys || lost_write_is_ignored || rival_is_ignored || current_disks_are_rejected || \
+               newer_shard_is_never_found)
 #endif
 
 /* evidence_of_revert() and LeaderPosition::includes(). */
@@ -173,8 +182,9 @@ end:
   :: knows_predecessor = false /* a restart */
 #endif
   :: atomic { !reverted && !restored -> restored = true; knows_predecessor = true; if :: supersedes = true :: skip fi }
+  :: atomic { restored && answers(A) -> knows_b = true }
   :: atomic { /* contact with the restored cluster, which serves the slot, too */
-      restored && !stopped[g] ->
+      restored && !stopped[g] && (g == A || knows_b) ->
 #if defined(ALWAYS_SUPERSEDE)
       stopped[g] = true;
 #elif !defined(IGNORE_RIVALS)

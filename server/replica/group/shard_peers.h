@@ -41,6 +41,9 @@ class ShardPeers {
   // Sends `message` to all nodes of the other shards of `topology`, as the group that it lists
   // under `number`. This shard need not have joined.
   void send_as(uint32_t number, const Topology& topology, std::string_view message);
+  // Likewise, but to one node, which `topology` need not list.
+  void send(uint32_t number, const Topology& topology, uint32_t shard, const ShardNode& node,
+            std::string_view message);
 
   struct Received {
     ShardPeer from;
@@ -66,9 +69,6 @@ class ShardPeers {
   static std::string_view probe_token(std::string_view bytes);
 
  private:
-  void send(uint32_t number, const Topology& topology, uint32_t shard, const ShardNode& node,
-            std::string_view message);
-
   Consensus& consensus_;
   const ShardState& shard_;
   mutable std::vector<Member> all_;

@@ -11,13 +11,17 @@
 #include "server/stats/shard_link.h"
 
 namespace raftkv::server {
+namespace {
 
-std::string RivalClusters::notice(std::string_view in_reply_to) const {
+// `in_reply_to`: a cluster ID, or empty.
+std::string rival_notice(const Topology& topology, std::string_view in_reply_to) {
   std::string message(1, static_cast<char>(SideMessageType::kRivalNotice));
-  put_text(message, shard_.topology().encode());
+  put_text(message, topology.encode());
   put_text(message, in_reply_to);
   return message;
 }
+
+}  // namespace
 
 Predecessors RivalClusters::predecessors() const {
   Predecessors all = shard_.topology().predecessors;
@@ -37,7 +41,7 @@ void RivalClusters::notify_predecessors() {
   std::string message;
   for (const auto& [cluster_id, peer, superseded] : shard_.topology().predecessors.nodes) {
     if (!skipped.insert(peer).second) continue;
-    if (message.empty()) message = notice("");
+    if (message.empty()) message = rival_notice(shard_.topology(), "");
     peers_.send(0, {.peer_host = peer.host, .peer_port = peer.port}, message);
   }
 }
@@ -56,7 +60,8 @@ bool RivalClusters::on_message(const ShardPeers::Foreign& foreign) {
     return one.cluster_id == own_id || ours.contains(one.cluster_id);
   });
   if (!foreign.is_gossip && in_reply_to != own_id && !is_related) return false;
-  if (in_reply_to.empty()) peers_.send(number, node, notice(theirs.cluster_id));
+  if (in_reply_to.empty())
+    peers_.send(number, node, rival_notice(shard_.topology(), theirs.cluster_id));
   // The predecessor may have gained shards or nodes after the backup.
   if (ours.contains(theirs.cluster_id)) discovered_.add(theirs, false);
   if (!theirs.slots.slots_of(number).empty()) {
@@ -65,6 +70,19 @@ bool RivalClusters::on_message(const ShardPeers::Foreign& foreign) {
                                    Address{node.client_host, node.client_port}.to_string())};
   }
   return theirs.predecessors.supersedes(own_id);
+}
+
+// The answer that this shard sent before it stopped may have been lost, and the successor has no
+// other way to find a shard that is newer than its backup.
+void RivalClusters::on_message_when_outdated(const ShardPeers::Foreign& foreign) {
+  const Topology& theirs = foreign.topology;
+  if (!theirs.predecessors.contains(shard_.topology().cluster_id)) return;
+  // An outdated shard is no rival, and must not supersede any cluster.
+  const Topology nodes{.cluster_id = shard_.topology().cluster_id,
+                       .shards = shard_.topology().shards};
+  const auto [number, id] = foreign.from;
+  peers_.send(shard_.number(), nodes, number, *theirs.find(number)->find(id),
+              rival_notice(nodes, theirs.cluster_id));
 }
 
 std::string RivalClusters::conflict() const {

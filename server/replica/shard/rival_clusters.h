@@ -16,10 +16,12 @@ class RivalClusters {
   RivalClusters(const Consensus& consensus, const ShardState& shard, ShardPeers& peers)
       : consensus_(consensus), shard_(shard), peers_(peers) {}
 
-  // These two are only for a ready leader whose topology is committed.
+  // These three are only for a ready leader whose topology is committed.
   void notify_predecessors();
   // Answers gossip or a notice. Returns true if the sender's cluster supersedes this one.
   bool on_message(const ShardPeers::Foreign& foreign);
+  // Replaces on_message() once this shard is outdated. Tells a successor of the other shards.
+  void on_message_when_outdated(const ShardPeers::Foreign& foreign);
 
   // The logged predecessors, plus those of their nodes that their messages have since revealed.
   Predecessors predecessors() const;
@@ -32,9 +34,6 @@ class RivalClusters {
     raft::MonotonicUs heard_us = 0;
     std::string name;
   };
-
-  // `in_reply_to`: a cluster ID, or empty.
-  std::string notice(std::string_view in_reply_to) const;
 
   const Consensus& consensus_;
   const ShardState& shard_;

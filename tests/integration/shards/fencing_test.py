@@ -109,6 +109,27 @@ class Conflicts(RunbookTestCase):
         self.change("create --supersede", 1)
         self.assert_recovered()
 
+    def test_a_shard_that_is_newer_than_the_backup_is_found_through_stopped_shards(self):
+        self.start(2)
+        self.write(b"first")
+        self.back_up()
+        files = {number: self.restore(number) for number in self.shards}
+        self.sharded.add(3)
+        self.must("shards move 0-999 --to 3")
+        self.stop(3)
+        newer, old = self.shards.pop(3), list(self.shards.values())
+        # Only the first restore receives the answers that the old shards send while they still serve.
+        for is_first in (True, False):
+            for number, file in files.items():
+                if not is_first:
+                    self.stop(number)
+                self.sharded.start_shard(number, [file])
+            self.change("create --supersede", 1, 2)
+            for group in old:
+                self.await_detached(group)
+        self.await_detached(newer.start())
+        self.assert_recovered()
+
     def test_a_second_restore_supersedes_the_first_one_which_returns_after_a_restart(self):
         self.start(2)
         self.write(b"first")

@@ -194,5 +194,24 @@ TEST_F(Fencing, AClusterStopsOnlyThePredecessorThatItNames) {
   EXPECT_EQ(t.phase(), ShardPhase::kDetached);
 }
 
+TEST_F(Fencing, AStoppedPredecessorStillRevealsItsOtherShards) {
+  stop(restore_cluster("first", "one", true));
+  for (Shard* shard : shards) ASSERT_EQ(shard->phase(), ShardPhase::kDetached);
+  // Like a cluster that has lost the answers which the shards sent before they stopped.
+  Shard& copy = restore_cluster("second", "one", true);
+  const ShardNode node = u.info().nodes.back();
+  EXPECT_TRUE(copy.record().topology.predecessors.nodes.contains(
+      {"one", {node.peer_host, node.peer_port}, true}));
+  EXPECT_EQ(conflict(copy), "");
+}
+
+TEST_F(Fencing, AStoppedClusterNoLongerSupersedesItsPredecessor) {
+  for (Shard* shard : shards) stop(*shard);
+  Shard& stopped = restore_cluster("second", "first", true);
+  stop(restore_cluster("third", "second", true));
+  ASSERT_EQ(stopped.phase(), ShardPhase::kDetached);
+  EXPECT_TRUE(restore_cluster("first", "second", false).serves_b());
+}
+
 }  // namespace
 }  // namespace raftkv::test
