@@ -752,6 +752,13 @@ Result<JoinReport> create_cluster(RaftGroups groups, const JoinOptions& options)
   for (ShardAdmin* group : select(groups, false))
     RAFTKV_TRY(check_may_end_migration(*group, options.force));
   if (std::ranges::any_of(groups, has_joined)) return complete_cluster(groups, options);
+  for (const ShardAdmin& group : groups) {
+    if (!group.record().replaced || options.force || !options.predecessors.empty()) continue;
+    return group.error(
+        "was superseded, replaced or reverted, so other nodes may be serving its slots. To switch "
+        "back to these shards, name the running cluster with --supersede --predecessor ADDRESS. If "
+        "its nodes are gone for good, use --force");
+  }
   return groups.size() == 1 ? make_ordinary(groups[0], options) : found_cluster(groups, options);
 }
 

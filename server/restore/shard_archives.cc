@@ -28,12 +28,24 @@ void walk_topology_changes(const History& history, raft::Index index, raft::Inde
   });
 }
 
-// False for a state from before the shard has joined its present cluster.
-bool has_joined(const ReplayedShard& state) {
+// False for a state from before the shard has joined that cluster.
+bool has_joined(const ReplayedShard& state, const std::string& cluster_id) {
   const ShardRecord& record = state.record;
-  return record.number != 0 && !record.detached &&
-         record.topology.cluster_id == state.archive->cluster_id() &&
+  return record.number != 0 && !record.detached && record.topology.cluster_id == cluster_id &&
          record.topology.find(record.number)->shard_id == state.archive->history->shard_id();
+}
+
+// The ID that the cluster had at the time of the states. Switching back to a superseded cluster
+// assigns a new ID, but continues the archives. Empty if no shard had joined yet.
+std::string cluster_id_of(const std::vector<ReplayedShard>& states) {
+  std::string earlier;
+  for (const ReplayedShard& state : states) {
+    const std::string& id = state.record.topology.cluster_id;
+    if (!has_joined(state, id)) continue;
+    if (id == state.archive->cluster_id()) return id;
+    if (!state.record.is_alone()) earlier = id;
+  }
+  return earlier;
 }
 
 // A state that is older than what the others know must not stand in for a later owner of its slots.
@@ -226,8 +238,9 @@ SlotDivision divide_slots(const std::vector<ReplayedShard>& states) {
   SlotDivision division{.topology = {}, .records = {}, .missing = SlotSet::all()};
   division.records.resize(states.size());
   Topology& known = division.topology;
+  const std::string cluster_id = cluster_id_of(states);
   for (const ReplayedShard& state : states) {
-    if (!has_joined(state)) continue;
+    if (!has_joined(state, cluster_id)) continue;
     if (known.cluster_id.empty()) known = state.record.topology;
     known.merge(state.record.topology);
   }
@@ -241,7 +254,7 @@ SlotDivision divide_slots(const std::vector<ReplayedShard>& states) {
       division.missing = {};
       return division;
     }
-    if (!has_joined(states[i])) continue;
+    if (!has_joined(states[i], cluster_id)) continue;
     const ShardInfo& listed = *known.find(record.number);
     if (listed.left || listed.grant != record.self().grant) continue;
     indices.push_back(i);

@@ -186,16 +186,18 @@ class ShardsJoinCommand : public CliCommand {
           "forget_predecessors", &options_.forget_predecessors,
           "stop watching the addresses of earlier clusters, once their nodes are gone for good");
     }
-    flags.toggle("force", &options_.force,
-                 kind_ == Kind::kAdd
-                     ? "proceed even if sharding would break existing applications, or if the new "
-                       "shard has its own users or function libraries"
-                 : kind_ == Kind::kCreate ? "proceed even if users or function libraries would be "
-                                            "overwritten, or if the data for some slots is missing"
-                                          : "proceed even if another shard's archive may contain "
-                                            "keys that are missing from the replacement shards, or "
-                                            "if these would delete keys, or do not match the "
-                                            "cluster's version, change streams or migration");
+    flags.toggle(
+        "force", &options_.force,
+        kind_ == Kind::kAdd
+            ? "proceed even if sharding would break existing applications, or if the new "
+              "shard has its own users or function libraries"
+        : kind_ == Kind::kCreate
+            ? "proceed even if users or function libraries would be "
+              "overwritten, if the data for some slots is missing, or if a shard is outdated"
+            : "proceed even if another shard's archive may contain "
+              "keys that are missing from the replacement shards, or "
+              "if these would delete keys, or do not match the "
+              "cluster's version, change streams or migration");
     flags.toggle("dry_run", &options_.dry_run,
                  "run the checks and show what would be done, without changing anything");
   }

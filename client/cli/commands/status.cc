@@ -204,7 +204,9 @@ class StatusCommand : public CliCommand {
     std::string text = text_of(status);
     if (status.healthy() && shards.front().has_not_joined()) {
       object.update({{"healthy", false}, {"joined", false}});
-      text += "This shard has not joined the cluster; run 'raftkv-cli doctor' for details\n";
+      text +=
+          "This shard has not joined the cluster, or is outdated; run 'raftkv-cli doctor' for "
+          "details\n";
     }
     console.out(common.json ? dump(object, 2) : text);
     return object["healthy"] == true ? kExitOk : kExitFailed;
