@@ -8,7 +8,7 @@ from scripts.bench.load import GET, SET, Load, Target, chosen, column, generator
 from scripts.bench.report import machine, print_header, print_row, spread
 from scripts.bench.servers import Peer, RaftKV, fill_strings
 from scripts.bench.table import EVAL
-from tests.harness.cluster import ONE_LEADER
+from tests.harness.cluster import LONG_TIMEOUTS
 
 
 @dataclasses.dataclass(frozen=True)
@@ -45,7 +45,7 @@ def run(flags, loads="", rounds=5, seconds=1.0, keys=100_000, peer=None, baselin
     rows = chosen(ROWS, loads)
     with contextlib.ExitStack() as stack:
         stock = stack.enter_context(Peer(peer))
-        common = [*ONE_LEADER, "--snapshot_log_bytes=0"]
+        common = [*LONG_TIMEOUTS, "--snapshot_log_bytes=0"]
         clusters = {"RaftKV": stack.enter_context(RaftKV(3, [*common, *flags], single=True))}
         if baseline:
             clusters["baseline"] = stack.enter_context(RaftKV(3, common, program=baseline, single=True))

@@ -9,7 +9,7 @@ from scripts.bench.load import chosen
 from scripts.bench.report import machine, print_header, print_row
 from scripts.bench.servers import temporary_folder
 from tests.chaos.chaos_cluster import ChaosCluster, Proxy
-from tests.harness.cluster import ONE_LEADER, until
+from tests.harness.cluster import LONG_TIMEOUTS, until
 from tests.harness.wire import ErrorReply
 
 CLIENTS = 50
@@ -72,7 +72,7 @@ LOADS = {
 
 def measure(program, flags, loads, samples, round_trip_ms):
     """Returns a cell for each load. `program` is None for this build."""
-    with temporary_folder() as home, ChaosCluster(3, [*ONE_LEADER, *flags], home, Proxy(seed=1), old_server=program) as cluster:
+    with temporary_folder() as home, ChaosCluster(3, [*LONG_TIMEOUTS, *flags], home, Proxy(seed=1), old_server=program) as cluster:
         leader = cluster.wait_leader(agreed=True)
         for source, target in itertools.permutations(cluster.nodes, 2):
             cluster.network.set(source, target, delay_ms=round_trip_ms // 2)

@@ -8,7 +8,7 @@ from unittest import mock
 from scripts.bench.load import Load, Target, generating, result_of
 from scripts.bench.report import machine, print_header, print_row, progress, spread
 from scripts.bench.servers import preload_environment, temporary_folder
-from tests.harness.cluster import ONE_LEADER, until
+from tests.harness.cluster import LONG_TIMEOUTS, until
 from tests.harness.shards import ShardedCluster
 
 DISK_BYTES_PER_S = 2_000_000
@@ -25,7 +25,7 @@ def writes_per_s(shards, nodes, flags, seconds, value_bytes):
     with temporary_folder() as folder:
         switch = pathlib.Path(folder, "slow")
         environment = mock.patch.dict(os.environ, slow_disk_environment(folder, switch))
-        with environment, ShardedCluster(shards, nodes, [*ONE_LEADER, *flags]) as sharded:
+        with environment, ShardedCluster(shards, nodes, [*LONG_TIMEOUTS, *flags]) as sharded:
             # A new node fills its first log files with zeros, which would take a minute on such a disk.
             for node in sharded.nodes:
                 until(lambda node=node: len(list(pathlib.Path(node.data_dir).glob("log/*.spare"))) >= 2, 120, f"{node} has its log files")

@@ -6,7 +6,7 @@ not taken for size. So the load should take each path whose speed matters, and t
 import contextlib
 import random
 
-from tests.harness.cluster import HOST, ONE_LEADER, Cluster, until
+from tests.harness.cluster import HOST, LONG_TIMEOUTS, Cluster, until
 from tests.harness.wire import Connection, ErrorReply, encode
 
 SCRIPT = "local n = redis.call('INCR', KEYS[1]) redis.call('EXPIRE', KEYS[1], 600) return {n, redis.call('GET', KEYS[1])}"
@@ -73,7 +73,7 @@ def serve(cluster, leader):
 
 def main():
     random.seed(0)
-    with Cluster(3, [*ONE_LEADER, "--digest_interval_s=10"], single=True) as cluster:
+    with Cluster(3, [*LONG_TIMEOUTS, "--digest_interval_s=10"], single=True) as cluster:
         # The harness gives I/O threads to n1 and n3.
         with_threads, without_threads, follower = cluster.nodes
         serve(cluster, without_threads)

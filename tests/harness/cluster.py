@@ -33,9 +33,10 @@ MEMORY_FACTOR = TIME_FACTOR
 # These time limits of the servers are multiplied, too. Otherwise a node would take a slow one for a dead one.
 LIMITS_MS = {"election_timeout_ms": 400, "disk_stall_ms": 2000, "main_thread_busy_ms": 30_000}
 PATIENCE = [f"--{name}={round(ms * TIME_FACTOR)}" for name, ms in LIMITS_MS.items() if TIME_FACTOR > 1]
-# For tests that need the same leader from beginning to end. A node does not count as dead, or its disk as hung, if
-# the machine stands still for some seconds.
-ONE_LEADER = [f"--election_timeout_ms={round(3000 * TIME_FACTOR)}", f"--disk_stall_ms={round(20000 * TIME_FACTOR)}"]
+# A node does not count as dead, or its disk as hung, if the machine stands still for some seconds. All releases have these flags.
+LONG_TIMEOUTS = [f"--election_timeout_ms={round(3000 * TIME_FACTOR)}", f"--disk_stall_ms={round(20000 * TIME_FACTOR)}"]
+# For tests that need the same leader from beginning to end, even if it gets less CPU time than its followers.
+ONE_LEADER = [*LONG_TIMEOUTS, "--slow_leader_transfer=false"]
 # With this variable a server has I/O threads on any machine, and moves even a lone client to them.
 ALWAYS_IO_THREADS = "RAFTKV_TEST_ALWAYS_IO_THREADS"
 

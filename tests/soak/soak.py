@@ -170,7 +170,7 @@ def judge_file(path):
 def run(options):
     os.environ["RAFTKV_TEST_DIR"] = os.path.abspath(options.dir)
     path = options.samples or os.path.join(options.dir, "samples.jsonl")
-    cluster = Cluster(3, [*FLAGS, *ONE_LEADER, "--slow_leader_transfer=false"], single=True, start_s=PATIENCE_S)
+    cluster = Cluster(3, [*FLAGS, *ONE_LEADER], single=True, start_s=PATIENCE_S)
     print(f"samples: {path}\ndata and logs: {cluster.home}", flush=True)
     verdict = "FAIL"
     try:

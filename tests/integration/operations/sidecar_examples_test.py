@@ -37,7 +37,7 @@ class Example(unittest.TestCase):
 
 class Readme(Example):
     def test_the_counter_is_exact_although_the_leader_is_killed(self):
-        cluster = self.enterContext(Cluster(3, [*ONE_LEADER, "--slow_leader_transfer=false"]))
+        cluster = self.enterContext(Cluster(3, ONE_LEADER))
         leader = cluster.wait_leader()
         leader.expected_to_end = True
         (self.home / "build").symlink_to(BUILD_DIR)
