@@ -189,9 +189,7 @@ void Gossip::on_foreign(const ShardPeers::Foreign& foreign) {
       !theirs.slots.slots_of(foreign.from.shard).empty()) {
     dispute();
   }
-  if (!executor_.is_ready_leader() || !is_committed()) return;
-  if (shard_.record().replaced) return rivals_.on_message_when_outdated(foreign);
-  if (!is_active()) return;
+  if (!is_active() || !is_committed()) return rivals_.answer_with_nodes(foreign);
   forget_outdated();
   if (rivals_.on_message(foreign)) superseded_by_ = theirs.cluster_id;
 }

@@ -72,14 +72,14 @@ bool RivalClusters::on_message(const ShardPeers::Foreign& foreign) {
   return theirs.predecessors.supersedes(own_id);
 }
 
-// The answer that this shard sent before it stopped may have been lost, and the successor has no
-// other way to find a shard that is newer than its backup.
-void RivalClusters::on_message_when_outdated(const ShardPeers::Foreign& foreign) {
+// The successor has no other way to find a shard that is newer than its backup. This shard may have
+// no leader, or may have stopped serving after an answer that was lost.
+void RivalClusters::answer_with_nodes(const ShardPeers::Foreign& foreign) {
   const Topology& theirs = foreign.topology;
-  if (!theirs.predecessors.contains(shard_.topology().cluster_id)) return;
-  // An outdated shard is no rival, and must not supersede any cluster.
-  const Topology nodes{.cluster_id = shard_.topology().cluster_id,
-                       .shards = shard_.topology().shards};
+  const std::string& own_id = shard_.topology().cluster_id;
+  if (own_id.empty() || !theirs.predecessors.contains(own_id)) return;
+  // This topology may be outdated, so it must neither claim slots nor supersede a cluster.
+  const Topology nodes{.cluster_id = own_id, .shards = shard_.topology().shards};
   const auto [number, id] = foreign.from;
   peers_.send(shard_.number(), nodes, number, *theirs.find(number)->find(id),
               rival_notice(nodes, theirs.cluster_id));

@@ -16,12 +16,13 @@ class RivalClusters {
   RivalClusters(const Consensus& consensus, const ShardState& shard, ShardPeers& peers)
       : consensus_(consensus), shard_(shard), peers_(peers) {}
 
-  // These three are only for a ready leader whose topology is committed.
+  // These two are only for a ready leader whose topology is committed.
   void notify_predecessors();
   // Answers gossip or a notice. Returns true if the sender's cluster supersedes this one.
   bool on_message(const ShardPeers::Foreign& foreign);
-  // Replaces on_message() once this shard is outdated. Tells a successor of the other shards.
-  void on_message_when_outdated(const ShardPeers::Foreign& foreign);
+
+  // For any other node. If the sender is a successor, answers with the nodes of this cluster.
+  void answer_with_nodes(const ShardPeers::Foreign& foreign);
 
   // The logged predecessors, plus those of their nodes that their messages have since revealed.
   Predecessors predecessors() const;

@@ -168,6 +168,21 @@ class Conflicts(RunbookTestCase):
         self.await_detached(newer.start())
         self.assert_recovered()
 
+    def test_a_shard_that_is_newer_than_the_backup_is_found_through_shards_without_a_quorum(self):
+        self.start(2, nodes=2)
+        self.write(b"first")
+        self.back_up()
+        self.sharded.add(3)
+        self.must("shards move 0-999 --to 3")
+        newer = self.shards.pop(3)
+        for number, shard in list(self.shards.items()):
+            shard.wait_leader().kill()
+            self.groups.remove(shard)
+            self.sharded.start_shard(number, [self.restore(number)])
+        self.change("create --supersede", 1, 2)
+        self.await_detached(newer)
+        self.assert_recovered()
+
     def test_a_second_restore_supersedes_the_first_one_which_returns_after_a_restart(self):
         self.start(2)
         self.write(b"first")

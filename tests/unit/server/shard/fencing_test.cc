@@ -213,5 +213,13 @@ TEST_F(Fencing, AStoppedClusterNoLongerSupersedesItsPredecessor) {
   EXPECT_TRUE(restore_cluster("first", "second", false).serves_b());
 }
 
+TEST_F(Fencing, AGroupWithoutATopologyIsNotAPredecessorWithoutAnId) {
+  for (Shard* shard : shards) stop(*shard);
+  Shard empty(4, 0);
+  groups.push_back(&empty);
+  EXPECT_EQ(conflict(restore_cluster(random_id_, "", true)), "");
+  stop(empty);
+}
+
 }  // namespace
 }  // namespace raftkv::test
