@@ -42,7 +42,8 @@ def stream_of(server, key, producers):
         )
         for group in map(pairs, stream[b"groups"])
     ]
-    return [stream[name] for name in (b"last-generated-id", b"entries-added", b"entries", *PRODUCERS * producers)], groups
+    deleted = max(stream[b"max-deleted-entry-id"], b"0-1")  # XSETID cannot reset it to 0-0
+    return [stream[name] for name in (b"last-generated-id", b"entries-added", b"entries", *PRODUCERS * producers)], groups, deleted
 
 
 def value_of(server, key, field_ttls, producers=False):
@@ -230,6 +231,12 @@ class Follows:
 
     def test_numbers_in_any_notation_leave_equal_data(self):
         self.follow(unusual_numbers)
+
+    def test_the_last_id_can_be_lowered_after_trimming_acknowledged_entries(self):
+        lines = ["FLUSHALL", "XADD x 1 f v", "XADD x 5 f v", "XGROUP CREATE x g 0", "XREADGROUP GROUP g c STREAMS x >", "XACK x g 5"]
+        lines += ["XTRIM x MAXLEN 0 ACKED", "XSETID x 2", "XADD x 3 f v"]
+        self.follow(lambda _seed: [[line.split() for line in lines]])
+        self.assertEqual(self.ours.call("XLEN", "x"), 2)
 
     def follow(self, rounds_of):
         replica = self.start_replica()

@@ -253,7 +253,14 @@ void KeyPropagator::send_entries(const EditedKey& edited, bool trimmed) {
   if (trimmed && !deleted.empty() && out_.is_for_shard())
     deleted.insert(deleted.begin(), "TRIMMED");
   send_each("XDEL", Words(deleted.begin(), deleted.end()));
-  if (trimmed) send({"XTRIM", key_, "MAXLEN", std::to_string(entries.size())});
+  if (!trimmed) return;
+  send({"XTRIM", key_, "MAXLEN", std::to_string(entries.size())});
+  if (deleted.empty() || out_.is_for_shard()) return;
+  // XDEL has raised the replica's max-deleted-entry-id, so the replica would reject a later XSETID
+  // that is valid here. The lowest value that can be set is 0-1.
+  const data::Stream::Head head = entries.head();
+  send({"XSETID", key_, stream::id_text(head.last_id), "MAXDELETEDID",
+        stream::id_text(std::clamp(head.max_deleted_id, data::StreamId{0, 1}, head.last_id))});
 }
 
 void KeyPropagator::send_messages(const EditedKey& edited) {

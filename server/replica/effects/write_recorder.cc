@@ -262,9 +262,9 @@ void WriteRecorder::send_score_bounds(const DataContext& context) {
 // For XACK and XSETID. Redis would ignore a sequence number that follows a zero byte.
 void WriteRecorder::send_stream_ids(const DataContext& context) {
   std::vector<std::string> words(context.args.begin(), context.args.end());
-  const bool is_xack = upper_word(words[0]) == "XACK";
+  const bool is_xack = same_word(words[0], "XACK");
   for (size_t i = is_xack ? 3 : 2; i < words.size(); ++i) {
-    if (!is_xack && i != 2 && upper_word(words[i - 1]) != "MAXDELETEDID") continue;
+    if (!is_xack && i != 2 && !same_word(words[i - 1], "MAXDELETEDID")) continue;
     if (const auto id = stream::parse_id(words[i])) words[i] = stream::id_text(*id);
   }
   send_command(context.database, std::vector<std::string_view>(words.begin(), words.end()));
