@@ -342,6 +342,19 @@ Result<Predecessors> plan_predecessors(const ShardAdmin& source, const JoinOptio
   return all;
 }
 
+// An outdated shard may serve again only if the cluster that has taken over its slots stops.
+Result<> check_successor_stops(const ShardAdmin& group, const JoinOptions& options) {
+  if (!group.record().replaced || options.force) return {};
+  const auto is_successor = [&group](const Topology& named) {
+    return named.predecessors.supersedes(group.record().topology.cluster_id);
+  };
+  if (options.supersede && std::ranges::any_of(options.predecessors, is_successor)) return {};
+  return group.error(
+      "was superseded, replaced or reverted, so other nodes may be serving its slots. To switch "
+      "back to these shards, name the cluster that superseded them with --supersede --predecessor "
+      "ADDRESS. Otherwise, stop the other nodes permanently and use --force");
+}
+
 std::string describe_predecessors(const Predecessors& all, bool restores) {
   if (restores && all.nodes.empty()) {
     return "Warning: this cluster has no record of the old one, so no conflict will be reported if "
@@ -752,13 +765,7 @@ Result<JoinReport> create_cluster(RaftGroups groups, const JoinOptions& options)
   for (ShardAdmin* group : select(groups, false))
     RAFTKV_TRY(check_may_end_migration(*group, options.force));
   if (std::ranges::any_of(groups, has_joined)) return complete_cluster(groups, options);
-  for (const ShardAdmin& group : groups) {
-    if (!group.record().replaced || options.force || !options.predecessors.empty()) continue;
-    return group.error(
-        "was superseded, replaced or reverted, so other nodes may be serving its slots. To switch "
-        "back to these shards, name the running cluster with --supersede --predecessor ADDRESS. If "
-        "its nodes are gone for good, use --force");
-  }
+  for (const ShardAdmin& group : groups) RAFTKV_TRY(check_successor_stops(group, options));
   return groups.size() == 1 ? make_ordinary(groups[0], options) : found_cluster(groups, options);
 }
 

@@ -160,19 +160,17 @@ std::vector<SlotSource> find_slot_sources(
 std::optional<ArchivedShard> identify_shard(const History& history, uint32_t number,
                                             const std::string& cluster_id) {
   ArchivedShard shard{.history = &history};
-  const auto is_wanted = [&] {
-    return (number == 0 || number == std::max(shard.number, 1U)) &&
-           (cluster_id.empty() || cluster_id == shard.cluster_id());
-  };
+  const auto has_number = [&] { return number == 0 || number == std::max(shard.number, 1U); };
   for (const storage::ArchivedSnapshot& base : std::views::reverse(history.bases())) {
     const auto record = history.read_shard_record(base);
     if (!record) continue;
     shard.number = record->number;
     shard.topology = record->topology;
-    // A shard that is in service keeps its number and cluster ID, so its log is not needed.
+    // A shard that is in service keeps its number, so the log of another shard is not needed. Its
+    // cluster ID may change, because a superseded cluster can be created again.
     const bool serves = !record->is_alone() && !record->detached && !record->self().left &&
                         record->self().shard_id == history.shard_id();
-    if (serves && !is_wanted()) return std::nullopt;
+    if (serves && !has_number()) return std::nullopt;
     walk_topology_changes(
         history, base.id.index, UINT64_MAX,
         [&shard](const raft::Entry&, StateOperation operation, const ShardCall& call) {
@@ -198,7 +196,8 @@ std::optional<ArchivedShard> identify_shard(const History& history, uint32_t num
       first->shard_id != history.shard_id()) {
     shard = {.history = &history};
   }
-  return is_wanted() ? std::optional(shard) : std::nullopt;
+  const bool is_wanted = has_number() && (cluster_id.empty() || cluster_id == shard.cluster_id());
+  return is_wanted ? std::optional(shard) : std::nullopt;
 }
 
 std::optional<int64_t> time_of_removal(const History& witness, uint32_t number) {

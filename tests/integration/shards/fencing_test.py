@@ -73,8 +73,16 @@ class Conflicts(RunbookTestCase):
     def test_a_repeated_create_does_not_revive_a_superseded_cluster(self):
         self.supersede()
         first, second = map(self.sharded.address_of, (1, 2))
-        for arguments in (f"{first} {second}", f"--supersede {first} {second}", first):
-            self.refused(f"shards create {arguments}", "--predecessor")
+        self.must("restore archive --shard 1 --out own.rdb")
+        for flags in (
+            "",
+            "--supersede",
+            f"--predecessor {self.successors[0].node_list}",
+            "--supersede --predecessor own.rdb",
+            f"--supersede --predecessor {first}",
+        ):
+            self.refused(f"shards create {flags} {first} {second}", "--supersede --predecessor")
+        self.refused(f"shards create {first}", "--supersede --predecessor")
         for group in self.successors:
             group.nodes[0].kill()
         self.change("create --force", 1, 2)
@@ -91,6 +99,14 @@ class Conflicts(RunbookTestCase):
         self.change(f"create --supersede --predecessor {running}", 1, 2)
         self.assertEqual(self.expected, self.backed_up)
         self.assert_recovered()
+
+    def test_the_new_cluster_id_selects_the_archives_after_switching_back(self):
+        """The newest snapshots still have the former ID."""
+        self.supersede()
+        self.change(f"create --supersede --predecessor {self.successors[0].node_list}", 1, 2)
+        BackgroundCli(self, self.shards[1], "backup", "--to", f"{self.folder}/archive", "--follow")
+        cluster_id = self.shards[1].wait_leader().raft()["raft_cluster_id"]
+        self.eventually(lambda: self.cli(f"restore archive --cluster_id {cluster_id} --out now.rdb")[0] == 0, "the switch is archived")
 
     def test_a_drill_with_its_own_secret_does_not_disturb_production(self):
         self.start(2)
