@@ -327,10 +327,10 @@ Result<Predecessors> plan_predecessors(const ShardAdmin& source, const JoinOptio
   } else {
     all = own.predecessors;
   }
-  for (const Topology& named : options.predecessors) {
-    if (named.cluster_id == own.cluster_id && !is_restored(source))
+  for (const ShardRecord& named : options.predecessors) {
+    if (named.topology.cluster_id == own.cluster_id && !is_restored(source))
       return std::unexpected("--predecessor names this cluster itself");
-    all.add(named, options.supersede);
+    all.add(named.topology, options.supersede);
   }
   if (all.nodes.size() >= Predecessors::kNodesMax)
     return std::unexpected("the predecessors have too many nodes; add --forget_predecessors");
@@ -345,14 +345,30 @@ Result<Predecessors> plan_predecessors(const ShardAdmin& source, const JoinOptio
 // An outdated shard may serve again only if the cluster that has taken over its slots stops.
 Result<> check_successor_stops(const ShardAdmin& group, const JoinOptions& options) {
   if (!group.record().replaced || options.force) return {};
-  const auto is_successor = [&group](const Topology& named) {
-    return named.predecessors.supersedes(group.record().topology.cluster_id);
+  const auto is_successor = [&group](const ShardRecord& named) {
+    return !named.replaced &&
+           named.topology.predecessors.supersedes(group.record().topology.cluster_id);
   };
   if (options.supersede && std::ranges::any_of(options.predecessors, is_successor)) return {};
   return group.error(
       "was superseded, replaced or reverted, so other nodes may be serving its slots. To switch "
-      "back to these shards, name the cluster that superseded them with --supersede --predecessor "
-      "ADDRESS. Otherwise, stop the other nodes permanently and use --force");
+      "back to these shards, pass --supersede --predecessor ADDRESS, with the address of a "
+      "cluster that is serving and has them on record as superseded. If there is none, stop the "
+      "other nodes permanently and use --force");
+}
+
+// The nodes of a replaced shard and those of its superseded replacement are easy to confuse.
+Result<> check_not_replaced(const ShardAdmin& group, const RaftGroups& groups) {
+  if (!group.record().replaced) return {};
+  for (const ShardAdmin& witness : groups) {
+    const ShardInfo* known = witness.record().topology.find(group.number());
+    if (!is_restored(witness) || known == nullptr || known->grant <= group.record().self().grant)
+      continue;
+    const ShardNode& node = known->leader_node();
+    return group.error(fmt::format("was replaced by the nodes at {}, and lacks their writes",
+                                   Address{node.client_host, node.client_port}.to_string()));
+  }
+  return {};
 }
 
 std::string describe_predecessors(const Predecessors& all, bool restores) {
@@ -489,9 +505,20 @@ Result<JoinReport> found_cluster(RaftGroups& groups, const JoinOptions& options)
     RAFTKV_TRY(check_addresses(group, source));
     list_cluster(topology, group);
     if (restores) describe_data(group, slots, report);
+    if (const auto current = check_not_replaced(group, groups); !current) {
+      if (!options.force)
+        return std::unexpected(current.error().text + ". Specify those nodes, or use --force");
+      report.text += fmt::format("Warning: {}.\n", current.error().text);
+    }
   }
   RAFTKV_TRY(check_links(select(groups, false), select(groups, false)));
   report.text += describe_predecessors(topology.predecessors, restores);
+  if (source.record().replaced) {
+    report.text += fmt::format(
+        "The specified shards leave cluster {:.8} and serve under a new ID. Keep their nodes "
+        "running, and back them up immediately.\n",
+        source.record().topology.cluster_id);
+  }
   report.text += fmt::format("The cluster {} {} shards.", options.dry_run ? "would have" : "has",
                              groups.size());
   if (options.dry_run) return report;
@@ -745,8 +772,12 @@ Result<> check_replacement(ShardAdmin& group, const Topology& topology, ShardAdm
     return group.error("is not part of this cluster; add it with 'raftkv-cli shards add'");
   // Slots that were restored from a backup of the time before any shards have no cluster ID.
   if (const std::string& own = group.record().topology.cluster_id;
-      is_restored(group) && !own.empty() && own != topology.cluster_id)
-    return group.error("belongs to a different cluster");
+      is_restored(group) && !own.empty() && own != topology.cluster_id) {
+    return group.error(
+        "belongs to a different cluster. If the lost shard has no backup under the current "
+        "cluster ID, replace it with an empty shard, then load the restored file with 'raftkv-cli "
+        "import'");
+  }
   if (!is_restored(group) && group.report().keys != 0) {
     return group.error(
         "contains keys, but was not restored from a shard's backup. If its backup predates "

@@ -18,7 +18,7 @@ struct JoinOptions {
   // The rest is for create_cluster().
   bool supersede = false;  // stops the predecessors
   // Other predecessors than the cluster from which the shards were restored.
-  std::vector<Topology> predecessors{};
+  std::vector<ShardRecord> predecessors{};
   bool forget_predecessors = false;  // drops those that the shards know already
 };
 

@@ -34,7 +34,8 @@ const char* detached_advice(const ShardRecord& record) {
          "were started from old copies of their disks, start them from the current disks. If those "
          "are lost, stop the nodes, restore the backup or run force-new-cluster on one node, and "
          "then run 'raftkv-cli shards replace'. To reuse a removed shard, run 'raftkv-cli shards "
-         "add'. See docs/operating/shard-recovery.md.";
+         "add'. See docs/operating/shard-recovery.md, which also explains how to switch back to a "
+         "superseded cluster.";
 }
 
 std::optional<Finding> diagnose_phase(const ShardStatus& shard) {

@@ -5,6 +5,7 @@
 #include <chrono>
 #include <map>
 #include <nlohmann/json.hpp>
+#include <ranges>
 
 #include "base/plural.h"
 #include "server/command/info/info.h"
@@ -215,6 +216,28 @@ Json list_shards(const std::vector<ArchivedShard>& shards, bool json,
   return result;
 }
 
+bool ends_later(const History& one, const History& other) {
+  const auto ours = survey(one, SurveyDepth::kTimes).periods;
+  const auto theirs = survey(other, SurveyDepth::kTimes).periods;
+  return !ours.empty() && !theirs.empty() && ours.back().last.unix_us > theirs.back().last.unix_us;
+}
+
+// Returns the archive that was created last, unless the operator has switched back from its cluster
+// to that of an older archive.
+ArchivedShard find_newest(const std::vector<ArchivedShard>& archives) {
+  const ArchivedShard* newest = &archives.back();
+  for (const ArchivedShard& older : std::views::reverse(archives)) {
+    if (!older.may_have_switched_back() || older.cluster_id() == newest->cluster_id() ||
+        newest->topology.predecessors.contains(older.cluster_id()))
+      continue;
+    // A switch with --force does not record the abandoned cluster.
+    if (older.topology.predecessors.supersedes(newest->cluster_id()) ||
+        ends_later(*older.history, *newest->history))
+      newest = &older;
+  }
+  return *newest;
+}
+
 }  // namespace
 
 int run_restore(const RestoreArguments& call) {
@@ -267,7 +290,7 @@ int run_list_backup(const std::string& from, uint32_t shard, bool json) {
   for (const History& history : *all) {
     const auto archive = history.path() == storage::Location::parse(from)->text() && shard == 0
                              ? ArchivedShard{&history}
-                             : identify_shard(history, shard, "");
+                             : identify_shard(history, shard);
     history.release();
     if (!archive) continue;
     archives.push_back(*archive);
@@ -277,7 +300,7 @@ int run_list_backup(const std::string& from, uint32_t shard, bool json) {
     return report_error("backup list", json, read.error());
   if (archives.empty())
     return report_error("backup list", json, from + " contains no archive for the specified shard");
-  const ArchivedShard newest = archives.back();
+  const ArchivedShard newest = find_newest(archives);
   if (!json && newest.number != 0) fmt::print("cluster ID  {}\n\n", newest.cluster_id());
   Json result;
   const bool has_shards =
@@ -289,7 +312,7 @@ int run_list_backup(const std::string& from, uint32_t shard, bool json) {
     result = list_shards(archives, json, earlier);
   } else {
     result = list_archive(*newest.history, survey(*newest.history, SurveyDepth::kEverything), json);
-    earlier.pop_back();
+    std::erase(earlier, newest.history->path());
   }
   if (const auto read = all->front().check_no_outage(); !read)
     return report_error("backup list", json, read.error());

@@ -73,18 +73,27 @@ std::vector<ArchiveChoice> list_choices(const std::vector<History>& all,
                                         const RestoreArguments& call,
                                         std::optional<int64_t> until_us) {
   std::vector<ArchiveChoice> choices;
+  const auto has_id = [&call](const ArchivedShard& shard) {
+    return call.cluster_id.empty() || call.cluster_id == shard.cluster_id();
+  };
   for (const History& history : all) {
-    const auto shard = identify_shard(history, call.shard, call.cluster_id);
-    if (!shard) {
-      history.release();
-      continue;
-    }
+    const auto shard = identify_shard(history, call.shard);
+    ArchiveChoice choice{shard.value_or(ArchivedShard())};
     // The survey reads from every snapshot, and an old one that is unreadable would stop the
     // restore.
-    ArchiveChoice choice{*shard};
-    if (until_us) choice.periods = survey(history, SurveyDepth::kTimes).periods;
-    choice.covers = until_us && has_time(choice.periods, *until_us);
-    choices.push_back(std::move(choice));
+    if (until_us && shard && (has_id(*shard) || shard->may_have_switched_back())) {
+      choice.periods = survey(history, SurveyDepth::kTimes).periods;
+      choice.covers = has_time(choice.periods, *until_us);
+    }
+    if (choice.covers && shard->may_have_switched_back()) {
+      if (const auto index = last_index_at_time(history, *until_us, shard->number))
+        choice.shard = identity_at(*shard, *index);
+    }
+    if (shard && (has_id(*shard) || has_id(choice.shard))) {
+      choices.push_back(std::move(choice));
+    } else {
+      history.release();
+    }
   }
   return choices;
 }
@@ -271,6 +280,12 @@ class ShardRestore {
       if (archive.covers || !until_us_) warnings_.push_back(replayed.error().text);
       staged_.pop_back();
       return {};
+    }
+    if (part.record.replaced) {
+      problems_[number] += fmt::format(
+          ". Shard {0} had been superseded, replaced or reverted; use an earlier --until, or "
+          "restore its last data with --shard {0}",
+          number);
     }
     states_.push_back({.archive = &archive.shard,
                        .record = part.record,

@@ -28,24 +28,12 @@ void walk_topology_changes(const History& history, raft::Index index, raft::Inde
   });
 }
 
-// False for a state from before the shard has joined that cluster.
-bool has_joined(const ReplayedShard& state, const std::string& cluster_id) {
+// False for a state from before the shard has joined its present cluster.
+bool has_joined(const ReplayedShard& state) {
   const ShardRecord& record = state.record;
-  return record.number != 0 && !record.detached && record.topology.cluster_id == cluster_id &&
+  return record.number != 0 && !record.detached &&
+         record.topology.cluster_id == state.archive->cluster_id() &&
          record.topology.find(record.number)->shard_id == state.archive->history->shard_id();
-}
-
-// The ID that the cluster had at the time of the states. Switching back to a superseded cluster
-// assigns a new ID, but continues the archives. Empty if no shard had joined yet.
-std::string cluster_id_of(const std::vector<ReplayedShard>& states) {
-  std::string earlier;
-  for (const ReplayedShard& state : states) {
-    const std::string& id = state.record.topology.cluster_id;
-    if (!has_joined(state, id)) continue;
-    if (id == state.archive->cluster_id()) return id;
-    if (!state.record.is_alone()) earlier = id;
-  }
-  return earlier;
 }
 
 // A state that is older than what the others know must not stand in for a later owner of its slots.
@@ -158,21 +146,21 @@ std::vector<SlotSource> find_slot_sources(
 }
 
 std::optional<ArchivedShard> identify_shard(const History& history, uint32_t number,
-                                            const std::string& cluster_id) {
+                                            raft::Index last) {
   ArchivedShard shard{.history = &history};
   const auto has_number = [&] { return number == 0 || number == std::max(shard.number, 1U); };
   for (const storage::ArchivedSnapshot& base : std::views::reverse(history.bases())) {
+    if (base.id.index > last) continue;
     const auto record = history.read_shard_record(base);
     if (!record) continue;
     shard.number = record->number;
     shard.topology = record->topology;
-    // A shard that is in service keeps its number, so the log of another shard is not needed. Its
-    // cluster ID may change, because a superseded cluster can be created again.
+    // A shard that is in service keeps its number, so the log of another shard is not needed.
     const bool serves = !record->is_alone() && !record->detached && !record->self().left &&
                         record->self().shard_id == history.shard_id();
     if (serves && !has_number()) return std::nullopt;
     walk_topology_changes(
-        history, base.id.index, UINT64_MAX,
+        history, base.id.index, last,
         [&shard](const raft::Entry&, StateOperation operation, const ShardCall& call) {
           if (operation == StateOperation::kJoinShard) {
             shard.number = call.shard;
@@ -196,8 +184,15 @@ std::optional<ArchivedShard> identify_shard(const History& history, uint32_t num
       first->shard_id != history.shard_id()) {
     shard = {.history = &history};
   }
-  const bool is_wanted = has_number() && (cluster_id.empty() || cluster_id == shard.cluster_id());
-  return is_wanted ? std::optional(shard) : std::nullopt;
+  return has_number() ? std::optional(shard) : std::nullopt;
+}
+
+ArchivedShard identity_at(const ArchivedShard& shard, raft::Index index) {
+  const auto former = identify_shard(*shard.history, shard.number, index);
+  if (!former || former->cluster_id() == shard.cluster_id()) return shard;
+  // Until a restored group joins, it has the topology of its original, which does not list it.
+  const ShardInfo* self = former->topology.find(shard.number);
+  return self != nullptr && self->shard_id == shard.history->shard_id() ? *former : shard;
 }
 
 std::optional<int64_t> time_of_removal(const History& witness, uint32_t number) {
@@ -237,9 +232,8 @@ SlotDivision divide_slots(const std::vector<ReplayedShard>& states) {
   SlotDivision division{.topology = {}, .records = {}, .missing = SlotSet::all()};
   division.records.resize(states.size());
   Topology& known = division.topology;
-  const std::string cluster_id = cluster_id_of(states);
   for (const ReplayedShard& state : states) {
-    if (!has_joined(state, cluster_id)) continue;
+    if (!has_joined(state)) continue;
     if (known.cluster_id.empty()) known = state.record.topology;
     known.merge(state.record.topology);
   }
@@ -253,7 +247,7 @@ SlotDivision divide_slots(const std::vector<ReplayedShard>& states) {
       division.missing = {};
       return division;
     }
-    if (!has_joined(states[i], cluster_id)) continue;
+    if (!has_joined(states[i])) continue;
     const ShardInfo& listed = *known.find(record.number);
     if (listed.left || listed.grant != record.self().grant) continue;
     indices.push_back(i);

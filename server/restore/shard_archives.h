@@ -13,20 +13,25 @@
 
 namespace raftkv::server {
 
-// What an archive says at its end about its shard.
+// What an archive says about its shard, usually at its end.
 struct ArchivedShard {
   const History* history = nullptr;
   uint32_t number = 0;  // 0: the group has never joined a cluster
   Topology topology{};  // only its cluster ID and its list of shards are sure to be current
 
   const std::string& cluster_id() const { return topology.cluster_id; }
+  // Switching back to a superseded cluster continues its archives under a new cluster ID. The
+  // former ID becomes a predecessor, until the operator clears these.
+  bool may_have_switched_back() const { return topology.predecessors != Predecessors(); }
 };
 
 // Reads the start of the newest snapshot and the entries after it, and keeps their copies for a
-// replay. Nothing if the archive is of another shard than `number` (0: any), or of another cluster
-// (empty: any).
+// replay. Nothing if the archive is of another shard than `number` (0: any). Ignores the
+// snapshots and entries after `last`.
 std::optional<ArchivedShard> identify_shard(const History& history, uint32_t number,
-                                            const std::string& cluster_id);
+                                            raft::Index last = UINT64_MAX);
+// Returns `shard`, unless it was serving under another cluster ID at entry `index`.
+ArchivedShard identity_at(const ArchivedShard& shard, raft::Index index);
 // True if another archive of the cluster, `witness`, knows that the group was replaced or has
 // left. Its last state then has no part in the newest state of the cluster.
 bool is_superseded(const ArchivedShard& shard, const ArchivedShard& witness);

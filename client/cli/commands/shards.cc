@@ -140,10 +140,10 @@ Result<> check_one_shard(const std::vector<Address>& addresses, const ShardAdmin
   return {};
 }
 
-Result<Topology> read_predecessor(const std::string& text, std::chrono::milliseconds timeout) {
-  Topology topology;
+Result<ShardRecord> read_predecessor(const std::string& text, std::chrono::milliseconds timeout) {
+  ShardRecord record;
   if (text.ends_with(".rdb")) {
-    topology = RAFTKV_TRY(storage::read_shard_record(text)).topology;
+    record = RAFTKV_TRY(storage::read_shard_record(text));
   } else {
     const auto addresses = RAFTKV_TRY(parse_addresses(text));
     const ShardAdmin shard = RAFTKV_TRY(ShardAdmin::open(addresses, timeout));
@@ -152,9 +152,9 @@ Result<Topology> read_predecessor(const std::string& text, std::chrono::millisec
           "runs a release before 1.2, which ignores restored clusters; stop the nodes of its "
           "cluster yourself");
     }
-    topology = shard.record().topology;
+    record = shard.record();
   }
-  if (!topology.cluster_id.empty()) return topology;
+  if (!record.topology.cluster_id.empty()) return record;
   return std::unexpected("it does not belong to a sharded cluster; stop its nodes yourself");
 }
 
@@ -216,12 +216,12 @@ class ShardsJoinCommand : public CliCommand {
     }
     const std::chrono::milliseconds timeout = common.timeout();
     for (const std::string& text : predecessors_) {
-      const auto topology = read_predecessor(text, timeout);
-      if (!topology) {
-        return finish(std::unexpected("--predecessor " + text + ": " + topology.error().text),
+      const auto record = read_predecessor(text, timeout);
+      if (!record) {
+        return finish(std::unexpected("--predecessor " + text + ": " + record.error().text),
                       kExitFailed);
       }
-      options_.predecessors.push_back(*topology);
+      options_.predecessors.push_back(*record);
     }
     std::vector<ShardAdmin> groups;
     for (const std::string& text : addresses_) {

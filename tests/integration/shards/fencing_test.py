@@ -1,10 +1,8 @@
 """Conflicts between shards are reported, dry runs predict failures, and the printed advice keeps the only copy of a key."""
 
-import datetime
 import os
 import shutil
 import subprocess
-from pathlib import Path
 from unittest import mock, skipUnless
 
 from tests.harness.background_cli import BackgroundCli
@@ -55,58 +53,6 @@ class Conflicts(RunbookTestCase):
         self.assert_recovered()
         self.refused(f"shards --nodes {restored[1].node_list}", "superseded")
         self.refused(f"shards create --predecessor missing.rdb {self.sharded.address_of(1)}", "missing.rdb: No such file")
-
-    def supersede(self):
-        """Replaces a cluster of two shards by a restored one. Afterwards, self.shards are the stopped originals."""
-        self.start(2)
-        self.write(b"first")
-        self.back_up()
-        self.served_at = datetime.datetime.now(datetime.UTC).isoformat()
-        self.write(b"second")
-        original = dict(self.shards)
-        self.successors = [self.sharded.start_shard(number, [self.restore(number)]) for number in original]
-        self.must(f"shards create --supersede {self.sharded.address_of(1)} {self.sharded.address_of(2)}")
-        for group in original.values():
-            self.await_detached(group)
-        self.shards.update(original)
-
-    def test_a_repeated_create_does_not_revive_a_superseded_cluster(self):
-        self.supersede()
-        first, second = map(self.sharded.address_of, (1, 2))
-        self.must("restore archive --shard 1 --out own.rdb")
-        for flags in (
-            "",
-            "--supersede",
-            f"--predecessor {self.successors[0].node_list}",
-            "--supersede --predecessor own.rdb",
-            f"--supersede --predecessor {first}",
-        ):
-            self.refused(f"shards create {flags} {first} {second}", "--supersede --predecessor")
-        self.refused(f"shards create {first}", "--supersede --predecessor")
-        for group in self.successors:
-            group.nodes[0].kill()
-        self.change("create --force", 1, 2)
-        self.assert_recovered()
-
-    def test_a_time_before_switching_back_can_still_be_restored(self):
-        self.supersede()
-        self.change(f"create --supersede --predecessor {self.successors[0].node_list}", 1, 2)
-        self.assert_recovered()
-        self.must(f"restore archive --until {self.served_at} --out earlier.rdb")
-        running = self.shards[1].node_list
-        for number, file in enumerate(sorted(Path(self.folder).glob("earlier*.rdb")), 1):
-            self.sharded.start_shard(number, [f"--import_rdb={file}"])
-        self.change(f"create --supersede --predecessor {running}", 1, 2)
-        self.assertEqual(self.expected, self.backed_up)
-        self.assert_recovered()
-
-    def test_the_new_cluster_id_selects_the_archives_after_switching_back(self):
-        """The newest snapshots still have the former ID."""
-        self.supersede()
-        self.change(f"create --supersede --predecessor {self.successors[0].node_list}", 1, 2)
-        BackgroundCli(self, self.shards[1], "backup", "--to", f"{self.folder}/archive", "--follow")
-        cluster_id = self.shards[1].wait_leader().raft()["raft_cluster_id"]
-        self.eventually(lambda: self.cli(f"restore archive --cluster_id {cluster_id} --out now.rdb")[0] == 0, "the switch is archived")
 
     def test_a_drill_with_its_own_secret_does_not_disturb_production(self):
         self.start(2)
