@@ -216,26 +216,16 @@ Json list_shards(const std::vector<ArchivedShard>& shards, bool json,
   return result;
 }
 
-bool ends_later(const History& one, const History& other) {
-  const auto ours = survey(one, SurveyDepth::kTimes).periods;
-  const auto theirs = survey(other, SurveyDepth::kTimes).periods;
-  return !ours.empty() && !theirs.empty() && ours.back().last.unix_us > theirs.back().last.unix_us;
-}
-
-// Returns the archive that was created last, unless the operator has switched back from its cluster
-// to that of an older archive.
+// Returns the archive that was created last. Skips superseded clusters, because the operator may
+// have switched back to the cluster of an older archive.
 ArchivedShard find_newest(const std::vector<ArchivedShard>& archives) {
-  const ArchivedShard* newest = &archives.back();
-  for (const ArchivedShard& older : std::views::reverse(archives)) {
-    if (!older.may_have_switched_back() || older.cluster_id() == newest->cluster_id() ||
-        newest->topology.predecessors.contains(older.cluster_id()))
-      continue;
-    // A switch with --force does not record the abandoned cluster.
-    if (older.topology.predecessors.supersedes(newest->cluster_id()) ||
-        ends_later(*older.history, *newest->history))
-      newest = &older;
+  for (const ArchivedShard& archive : std::views::reverse(archives)) {
+    const auto supersedes = [&archive](const ArchivedShard& other) {
+      return other.topology.predecessors.supersedes(archive.cluster_id());
+    };
+    if (std::ranges::none_of(archives, supersedes)) return archive;
   }
-  return *newest;
+  return archives.back();
 }
 
 }  // namespace

@@ -69,31 +69,57 @@ bool has_time(const std::vector<RestorablePeriod>& periods, int64_t unix_us) {
   });
 }
 
+// The survey reads from every snapshot, and an old one that is unreadable would stop the restore.
+// So it is only for the archives that the restore may need.
+void find_periods(ArchiveChoice& choice, int64_t until_us) {
+  if (choice.periods.empty())
+    choice.periods = survey(*choice.shard.history, SurveyDepth::kTimes).periods;
+  choice.covers = has_time(choice.periods, until_us);
+}
+
+// Switching back to a superseded cluster continues its archives under a new cluster ID, whereas the
+// archives of its replaced and removed shards keep the former ID. Gives all archives the ID of the
+// time `until_us`, and returns the ID that the cluster `cluster_id` had then.
+std::string rewind_cluster_ids(std::vector<ArchiveChoice>& choices, int64_t until_us,
+                               const std::string& cluster_id) {
+  std::map<std::string, std::string> former_ids;
+  for (ArchiveChoice& choice : choices) {
+    // A switch records the former ID as a predecessor.
+    if (choice.shard.topology.predecessors == Predecessors()) continue;
+    find_periods(choice, until_us);
+    if (!choice.covers) continue;
+    const auto index = last_index_at_time(*choice.shard.history, until_us, choice.shard.number);
+    if (auto former = index ? former_identity(choice.shard, *index) : std::nullopt) {
+      former_ids[choice.shard.cluster_id()] = former->cluster_id();
+      choice.shard = *std::move(former);
+    }
+  }
+  const auto rewind = [&former_ids](const std::string& id) {
+    return former_ids.contains(id) ? former_ids.at(id) : id;
+  };
+  for (ArchiveChoice& choice : choices) {
+    if (!choice.covers) choice.shard.topology.cluster_id = rewind(choice.shard.cluster_id());
+  }
+  return rewind(cluster_id);
+}
+
 std::vector<ArchiveChoice> list_choices(const std::vector<History>& all,
                                         const RestoreArguments& call,
                                         std::optional<int64_t> until_us) {
   std::vector<ArchiveChoice> choices;
-  const auto has_id = [&call](const ArchivedShard& shard) {
-    return call.cluster_id.empty() || call.cluster_id == shard.cluster_id();
-  };
   for (const History& history : all) {
     const auto shard = identify_shard(history, call.shard);
-    ArchiveChoice choice{shard.value_or(ArchivedShard())};
-    // The survey reads from every snapshot, and an old one that is unreadable would stop the
-    // restore.
-    if (until_us && shard && (has_id(*shard) || shard->may_have_switched_back())) {
-      choice.periods = survey(history, SurveyDepth::kTimes).periods;
-      choice.covers = has_time(choice.periods, *until_us);
-    }
-    if (choice.covers && shard->may_have_switched_back()) {
-      if (const auto index = last_index_at_time(history, *until_us, shard->number))
-        choice.shard = identity_at(*shard, *index);
-    }
-    if (shard && (has_id(*shard) || has_id(choice.shard))) {
-      choices.push_back(std::move(choice));
-    } else {
+    if (shard) choices.push_back({*shard});
+    if (!shard || (!call.cluster_id.empty() && call.cluster_id != shard->cluster_id()))
       history.release();
-    }
+  }
+  const std::string cluster_id =
+      until_us ? rewind_cluster_ids(choices, *until_us, call.cluster_id) : call.cluster_id;
+  std::erase_if(choices, [&cluster_id](const ArchiveChoice& choice) {
+    return !cluster_id.empty() && cluster_id != choice.shard.cluster_id();
+  });
+  if (until_us) {
+    for (ArchiveChoice& choice : choices) find_periods(choice, *until_us);
   }
   return choices;
 }

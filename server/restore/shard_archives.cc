@@ -187,12 +187,12 @@ std::optional<ArchivedShard> identify_shard(const History& history, uint32_t num
   return has_number() ? std::optional(shard) : std::nullopt;
 }
 
-ArchivedShard identity_at(const ArchivedShard& shard, raft::Index index) {
+std::optional<ArchivedShard> former_identity(const ArchivedShard& shard, raft::Index index) {
   const auto former = identify_shard(*shard.history, shard.number, index);
-  if (!former || former->cluster_id() == shard.cluster_id()) return shard;
+  if (!former || former->cluster_id() == shard.cluster_id()) return std::nullopt;
   // Until a restored group joins, it has the topology of its original, which does not list it.
   const ShardInfo* self = former->topology.find(shard.number);
-  return self != nullptr && self->shard_id == shard.history->shard_id() ? *former : shard;
+  return self != nullptr && self->shard_id == shard.history->shard_id() ? former : std::nullopt;
 }
 
 std::optional<int64_t> time_of_removal(const History& witness, uint32_t number) {

@@ -20,9 +20,6 @@ struct ArchivedShard {
   Topology topology{};  // only its cluster ID and its list of shards are sure to be current
 
   const std::string& cluster_id() const { return topology.cluster_id; }
-  // Switching back to a superseded cluster continues its archives under a new cluster ID. The
-  // former ID becomes a predecessor, until the operator clears these.
-  bool may_have_switched_back() const { return topology.predecessors != Predecessors(); }
 };
 
 // Reads the start of the newest snapshot and the entries after it, and keeps their copies for a
@@ -30,8 +27,8 @@ struct ArchivedShard {
 // snapshots and entries after `last`.
 std::optional<ArchivedShard> identify_shard(const History& history, uint32_t number,
                                             raft::Index last = UINT64_MAX);
-// Returns `shard`, unless it was serving under another cluster ID at entry `index`.
-ArchivedShard identity_at(const ArchivedShard& shard, raft::Index index);
+// The shard as of entry `index`, if it was then a member of a cluster with another ID.
+std::optional<ArchivedShard> former_identity(const ArchivedShard& shard, raft::Index index);
 // True if another archive of the cluster, `witness`, knows that the group was replaced or has
 // left. Its last state then has no part in the newest state of the cluster.
 bool is_superseded(const ArchivedShard& shard, const ArchivedShard& witness);

@@ -34,11 +34,12 @@ class SwitchingBack(RunbookTestCase):
             self.await_detached(group)
         return original
 
-    def switch_back(self, original, force=False):
-        flags = "--force" if force else f"--supersede --predecessor {self.shards[1].node_list}"
-        if force:
+    def switch_back(self, original, flags=None):
+        """With `flags`, the successor's nodes are gone."""
+        if flags:
             for number in self.shards:
                 self.stop(number)
+        flags = flags or f"--supersede --predecessor {self.shards[1].node_list}"
         self.shards.update(original)
         self.assertIn("serve under a new ID", self.must(f"shards create {flags} {addresses(original)}"))
 
@@ -91,6 +92,10 @@ class SwitchingBack(RunbookTestCase):
         self.back_up()
         for name, flags in enumerate(("", f"--cluster_id {former_id}", f"--cluster_id {self.cluster_id}", "--shard 1 --slots 0-8191")):
             self.must(f"restore archive --until {before_switch} {flags} --out {name}.rdb")
+        for cluster_id in (former_id, self.cluster_id):
+            command = f"restore archive --until {before_replacement} --cluster_id {cluster_id}"
+            self.must(f"{command} --out all-{cluster_id}.rdb")
+            self.assertNotIn("not found", self.must(f"{command} --shard 2 --slots 0-16383 --out slots-{cluster_id}.rdb"))
         self.refused(f"restore archive --until {while_superseded} --out last.rdb", "--shard 2")
         self.must(f"restore archive --until {while_superseded} --out last.rdb --shard 2")
 
@@ -115,13 +120,21 @@ class SwitchingBack(RunbookTestCase):
             self.assertEqual(listed["shard_id"], self.shards[2].wait_leader().raft()["raft_shard_id"])
             self.assertNotIn(listed["archive"], listed["earlier_archives"])
 
-        for force in (False, True):
+        for is_gone in (False, True):
             original = self.supersede()
             back_up_and_list()
-            self.switch_back(original, force)
+            if is_gone:
+                self.must(f"restore archive --cluster_id {self.cluster_id} --shard 1 --out gone.rdb")
+            self.switch_back(original, "--supersede --predecessor gone.rdb" if is_gone else None)
             back_up_and_list()
-        self.must(f"shards create --forget_predecessors {addresses(self.shards)}")
-        back_up_and_list()
+
+    def test_a_time_that_one_archive_has_dropped_is_refused_with_another_time(self):
+        too_early = now()
+        self.switch_back(self.supersede(), "--force")
+        self.assert_recovered()
+        archive = Path(self.folder, json.loads(self.must("backup list archive --shard 2 --json"))["archive"])
+        min(archive.glob("snapshot-*"), key=lambda file: int(file.name.split("-")[1])).unlink()
+        self.refused(f"restore archive --until {too_early} --out no.rdb", "To restore all shards, use --until")
 
     def test_a_shard_that_is_lost_before_its_next_backup_is_imported(self):
         self.switch_back(self.supersede())
