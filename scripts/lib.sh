@@ -187,11 +187,13 @@ info_raft() {
 # info_field PORT NAME: prints one field of INFO raft; nothing if the node does not answer.
 info_field() { info_raft "$1" | sed -n "s/^$2://p"; }
 
-# Is this process a raftkv-server that has not ended?
+# Is this process a raftkv-server that has not ended? Its main thread may be a zombie while another thread still holds
+# the ports and the lock on the data directory.
 is_server() {
-  local stat
-  { read -r stat <"/proc/$1/stat"; } 2>/dev/null || return 1
-  [[ "$stat" =~ ^[0-9]+\ \(raftkv-server\)\ [^ZX] ]]
+  local -a stat
+  { read -ra stat <"/proc/$1/stat"; } 2>/dev/null || return 1
+  local name="${stat[1]}" state="${stat[2]}" threads="${stat[19]}"
+  [[ "$name" == "(raftkv-server)" && ("$state" != [ZX] || "$threads" -gt 1) ]]
 }
 
 # server_of NODE_DIR: prints the pid of the raftkv-server that uses this node's data. Fails if there is none.

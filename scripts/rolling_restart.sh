@@ -89,7 +89,7 @@ all_serve() {
   done
   leader_port >/dev/null
 }
-has_ended() { [[ "$(server_of "$1" || true)" != "$2" ]]; }
+has_ended() { ! is_server "$1"; }
 # Has the node applied the entries that its leader had committed at the first call?
 caught_up() {
   local leader applied
@@ -123,7 +123,7 @@ restart() {
   command[0]="$(build_dir)/raftkv-server"
   [[ -x "${command[0]}" ]] || die "${command[0]} is missing; run scripts/build.sh, or set RAFTKV_BUILD_DIR"
   kill -TERM "$pid"
-  wait_until "$timeout_s" has_ended "$home" "$pid" || die "$name (pid $pid) did not exit within $timeout_s s"
+  wait_until "$timeout_s" has_ended "$pid" || die "$name (pid $pid) did not exit within $timeout_s s"
   setsid "${command[@]}" "${more_flags[@]}" </dev/null >>"$home/server.log" 2>&1 &
   printf '%s\n' "$!" >"$home/server.pid"
   if ! wait_until "$timeout_s" caught_up "$port"; then

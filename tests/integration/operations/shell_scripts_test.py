@@ -6,12 +6,25 @@ import re
 import signal
 import socket
 import subprocess
+import sys
 import tempfile
 import unittest
 
 from tests.harness.cluster import BUILD_DIR, CLI, HOST, SCRIPTS, SENTINEL_OFFSET, SERVER, SINGLE_OFFSET, TIME_FACTOR
 from tests.harness.cluster import Cluster, die_with_parent, free_port_base, main, until
 from tests.harness.wire import Connection
+
+# A server whose main thread exits first. The last thread of a real server needs this time to free a large dataset.
+SLOWLY_EXITING_SERVER = """
+import ctypes, os, pathlib, signal, sys, threading
+pathlib.Path("/proc/self/comm").write_text("raftkv-server")
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+os.write(os.open(sys.argv[1], os.O_CREAT | os.O_WRONLY), b"%d\\n" % os.getpid())
+print("ready", flush=True)
+signal.sigwait([signal.SIGTERM])
+threading.Timer(1, os._exit, [0]).start()
+ctypes.CDLL(None).pthread_exit(None)
+"""
 
 
 class Scripts(unittest.TestCase):
@@ -216,6 +229,15 @@ class Scripts(unittest.TestCase):
             self.assertIsNone(stranger.poll(), "a process that is no raftkv-server was ended")
             stranger.kill()
         self.assertFalse(self.runs(own))
+
+    def test_stop_waits_for_the_last_thread(self):
+        os.makedirs(f"{self.dir}/n1/data")
+        command = [sys.executable, "-c", SLOWLY_EXITING_SERVER, f"{self.dir}/n1/data/LOCK", f"--listen={HOST}:{self.port}"]
+        server = self.enterContext(subprocess.Popen(command, stdout=subprocess.PIPE))
+        self.addCleanup(server.kill)
+        self.assertEqual(server.stdout.readline(), b"ready\n")
+        self.assertIn("Stopped 1 node in", self.stop()[1])
+        self.assertEqual(server.poll(), 0)
 
     @unittest.skipIf(os.geteuid() != 0, "only root can become another user")
     def test_stop_says_who_can_stop_the_nodes_of_another_user(self):
