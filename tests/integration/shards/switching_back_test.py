@@ -132,6 +132,8 @@ class SwitchingBack(RunbookTestCase):
         too_early = now()
         self.switch_back(self.supersede(), "--force")
         self.assert_recovered()
+        self.write(b"second")
+        self.back_up()  # so that the archives overlap in time
         archive = Path(self.folder, json.loads(self.must("backup list archive --shard 2 --json"))["archive"])
         min(archive.glob("snapshot-*"), key=lambda file: int(file.name.split("-")[1])).unlink()
         self.refused(f"restore archive --until {too_early} --out no.rdb", "To restore all shards, use --until")
