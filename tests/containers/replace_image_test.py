@@ -8,7 +8,7 @@ import unittest
 from pathlib import Path
 
 from tests.harness.beside_redis import start_redis
-from tests.harness.cluster import HOST, TIME_FACTOR, die_with_parent, main, until
+from tests.harness.cluster import HOST, TIME_FACTOR, die_with_parent, until
 from tests.harness.node_clients import install_node_packages
 from tests.harness.wire import Connection
 
@@ -122,4 +122,4 @@ class ReplaceImage(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    main()
+    unittest.main(verbosity=2)
