@@ -36,7 +36,8 @@ const library = {
     return {
       begin: (client) => (client instanceof GlideClient ? new Batch(false) : new ClusterBatch(false)),
       send: (client, commands) => client.exec(commands, true),
-      pop: async (client, key) => (await client.blpop([key], 1))[1],
+      // This timeout overrides requestTimeout.
+      pop: async (client, key) => (await client.blpop([key], 0))[1],
       lock: (client, key) => client.customCommand(["SET", key, "1", "EX", "60", "NX"]),
       commit: (client, key, value) => client.exec(new Batch(true).set(key, value), true),
     };
