@@ -29,12 +29,12 @@ raftkv_use_profile(raftkv-check json)
 set_target_properties(raftkv-check PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 raftkv_test(linearizability/test PROGRAM linearizability_test ONE_THREAD LINK raftkv_linearizability LONG Performance.*)
 add_test(NAME linearizability/empty_history COMMAND raftkv-check /dev/null)
-set_tests_properties(linearizability/empty_history PROPERTIES PASS_REGULAR_EXPRESSION "holds no operation")
+set_tests_properties(linearizability/empty_history PROPERTIES LABELS ci PASS_REGULAR_EXPRESSION "holds no operation")
 
 # tests/unit mirrors the source tree, with one program for each folder.
 raftkv_test(unit/base ONE_THREAD LINK raftkv_base)
-raftkv_test(unit/raft ONE_THREAD LINK raftkv_raft LONG RandomWorld.*)
-raftkv_test(unit/resp ONE_THREAD LINK raftkv_resp)
+raftkv_test(unit/raft QUICK ONE_THREAD LINK raftkv_raft LONG RandomWorld.*)
+raftkv_test(unit/resp QUICK ONE_THREAD LINK raftkv_resp)
 raftkv_test(unit/storage/data LINK raftkv_data LONG SnapshotScanModel.* TableScan.*)
 raftkv_test(unit/storage/disk LINK raftkv_snapshot)
 raftkv_test(unit/storage/snapshot LINK raftkv_memory_stores)
@@ -45,15 +45,19 @@ raftkv_test(unit/server/session LINK raftkv_replica raftkv_memory_stores)
 raftkv_test(unit/server/shard LINK raftkv_replica raftkv_memory_stores)
 raftkv_test(unit/server/changes LINK raftkv_replica raftkv_memory_stores)
 raftkv_test(unit/server/upgrade LINK raftkv_next_release raftkv_replica raftkv_memory_stores)
-foreach(folder auth health http net peer process proxy recovery sentinel settings)
+foreach(folder auth health http peer process proxy recovery sentinel settings)
   raftkv_test(unit/server/${folder} LINK raftkv_server raftkv_memory_stores)
 endforeach()
+raftkv_test(unit/server/net LINK raftkv_server raftkv_memory_stores
+  TIMING *.AClientThatIsGoneIsGivenNoElement *.AStalledRequestDoesNotDelayEachLargeOne)
 
 add_library(raftkv_fake_node OBJECT support/fake_node.cc)
 target_link_libraries(raftkv_fake_node PUBLIC raftkv_client)
 raftkv_use_profile(raftkv_fake_node test)
-raftkv_test(unit/client LINK raftkv_fake_node)
-raftkv_test(unit/client/cli LINK raftkv_fake_node raftkv_cli)
+raftkv_test(unit/client LINK raftkv_fake_node
+  TIMING *Deadline* ClusterClientDeadNodes.* ClusterClientUnknown.*ThatNobody*)
+raftkv_test(unit/client/cli LINK raftkv_fake_node raftkv_cli
+  TIMING CliBench.*Latencies* CliBench.Stops* CliBench.GivesUp* CliStatusHealth.NodesThatHang*)
 raftkv_test(unit/client/shards PROGRAM mover_test ONE_THREAD LINK raftkv_mover)
 raftkv_test(unit/client/proxy PROGRAM sidecar_test ONE_THREAD LINK raftkv_proxy_core raftkv_replica raftkv_memory_stores
   LONG Sidecar.ACutAtAnyByte*)
@@ -65,7 +69,7 @@ foreach(program formats_test net_test)
     target_compile_definitions(${program} PRIVATE RAFTKV_FIXTURES="${CMAKE_CURRENT_SOURCE_DIR}/fixtures")
   endif()
 endforeach()
-raftkv_test(log_store LINK raftkv_memory_stores LONG RocksSteps.ACrash* TornWrites.AnySet*)
+raftkv_test(log_store QUICK LINK raftkv_memory_stores LONG RocksSteps.ACrash* TornWrites.AnySet*)
 raftkv_test(crash_points LINK raftkv_server raftkv_memory_stores LONG Steps/Log*/IoError Steps/*/NoSpace)
 
 # The simulator: a test with fixed and daily seeds, and a tool that runs any number of seeds.
@@ -88,7 +92,7 @@ add_library(raftkv_sim_shards STATIC ${sim_shards_sources})
 target_link_libraries(raftkv_sim_shards PUBLIC raftkv_sim raftkv_mover)
 raftkv_use_profile(raftkv_sim_shards plain)
 raftkv_unite(raftkv_sim_shards 15)
-raftkv_test(sim/test PROGRAM sim_test LINK raftkv_next_release raftkv_sim_shards
+raftkv_test(sim/test QUICK PROGRAM sim_test LINK raftkv_next_release raftkv_sim_shards
   LONG ClusterSim.NothingIsLost* ClusterSim.TodaysSeeds* ShardSim.Many* ChangeSim.Many*)
 raftkv_module(sim_proxy DIRS sim/proxy LINK raftkv_sim raftkv_proxy_core)
 add_executable(raftkv-sim sim/tool/sim_main.cc)
@@ -96,6 +100,7 @@ target_link_libraries(raftkv-sim PRIVATE raftkv_next_release raftkv_sim_shards r
 raftkv_use_profile(raftkv-sim plain)
 set_target_properties(raftkv-sim PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 add_test(NAME sim/proxy COMMAND raftkv-sim --proxy --seeds 40 --jobs 1)
+set_tests_properties(sim/proxy PROPERTIES LABELS quick)
 
 # The archiver and the verifier in a simulated cluster and store.
 raftkv_module(sim_backup DIRS sim/backup EXCLUDE "/test/[^/]*$" LINK raftkv_backup raftkv_restore PROFILE json)
@@ -114,5 +119,11 @@ set_target_properties(rdb_tool PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINAR
 add_subdirectory(bench EXCLUDE_FROM_ALL)
 add_subdirectory(chaos)
 add_subdirectory(fuzz)
-add_subdirectory(integration)
-add_subdirectory(structure)
+
+# The programs that the Python tests start.
+add_custom_target(cluster_programs)
+add_dependencies(cluster_programs raftkv-server raftkv-cli chaos_clock chaos_disk chaos_proxy chaos_redirect)
+add_dependencies(quick_tests cluster_programs raftkv-sim)
+add_custom_target(python_test_programs)
+add_dependencies(python_test_programs cluster_programs raftkv-server-next raftkv-cli-next raftkv-check rdb_tool
+  chaos_client chaos_router)

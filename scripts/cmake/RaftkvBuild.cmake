@@ -82,15 +82,28 @@ endif()
 
 # The programs of tests/unit, tests/formats and tests/log_store.
 add_custom_target(unit_tests)
+# The programs that the quick tier needs.
+add_custom_target(quick_tests)
+
+# Registers some cases of a GoogleTest program with ctest. scripts/dev/run_tests.py sets the two environment variables.
+# GoogleTest's own variables would also affect the child processes of the crash tests.
+function(raftkv_add_cases name program tier included excluded)
+  string(REPLACE ";" ":" filter "${included}-${excluded}")
+  add_test(NAME ${name} COMMAND sh -c
+    "exec \"$@\" \"--gtest_filter=${filter}:$RAFTKV_EXCLUDED_CASES\" \${RAFTKV_REPORTS:+\"--gtest_output=xml:$RAFTKV_REPORTS/${name}.xml\"}"
+    sh ${CMAKE_CROSSCOMPILING_EMULATOR} $<TARGET_FILE:${program}>)
+  set_tests_properties(${name} PROPERTIES LABELS ${tier} ENVIRONMENT "${RAFTKV_TEST_ENVIRONMENT}")
+endfunction()
 
 # raftkv_test(unit/raft LINK raftkv_raft): one GoogleTest program from the files of a folder. The program is
 # raft_test, and ctest calls it unit/raft.
 #   PROGRAM      another name for the program
 #   ONE_THREAD   neither the tests nor their code start a thread, so ThreadSanitizer would find nothing
-#   LONG         patterns of cases that run only with scripts/test.sh --full, or when they are asked for by name
+#   QUICK        the program's cases belong to the tier `quick` instead of `ci` (docs/internals/testing.md)
+#   CI, TIMING, LONG   patterns of cases that belong to these tiers instead; ctest calls them unit/raft/long and so on
 function(raftkv_test folder)
   cmake_path(GET folder FILENAME name)
-  cmake_parse_arguments(T "ONE_THREAD" "PROGRAM" "LINK;LONG" PROGRAM ${name}_test ${ARGN})
+  cmake_parse_arguments(T "ONE_THREAD;QUICK" "PROGRAM" "LINK;CI;TIMING;LONG" PROGRAM ${name}_test ${ARGN})
   if(T_ONE_THREAD AND RAFTKV_SANITIZE STREQUAL "thread")
     return()
   endif()
@@ -102,22 +115,18 @@ function(raftkv_test folder)
   if(folder MATCHES "^(unit|formats|log_store)")
     add_dependencies(unit_tests ${T_PROGRAM})
   endif()
-  set(entries ${folder})
-  if(T_LONG)
-    list(JOIN T_LONG : long)
-    add_test(NAME ${folder} COMMAND sh -c "exec \"$@\" --gtest_filter=\"\${GTEST_FILTER:--${long}}\"" sh
-      ${CMAKE_CROSSCOMPILING_EMULATOR} $<TARGET_FILE:${T_PROGRAM}>)
-    add_test(NAME ${folder}/long COMMAND ${T_PROGRAM} --gtest_filter=${long})
-    set_tests_properties(${folder}/long PROPERTIES LABELS "long;nightly")
-    list(APPEND entries ${folder}/long)
-  else()
-    add_test(NAME ${folder} COMMAND ${T_PROGRAM})
+  set(tier ci)
+  if(T_QUICK)
+    set(tier quick)
+    add_dependencies(quick_tests ${T_PROGRAM})
   endif()
-  set(timeout 600)
-  if(RAFTKV_SANITIZE OR CMAKE_CROSSCOMPILING OR T_LONG)
-    set(timeout 1800)
-  endif()
-  set_tests_properties(${entries} PROPERTIES TIMEOUT ${timeout} ENVIRONMENT "${RAFTKV_TEST_ENVIRONMENT}")
+  raftkv_add_cases(${folder} ${T_PROGRAM} ${tier} "*" "${T_CI};${T_TIMING};${T_LONG}")
+  foreach(tier ci timing long)
+    string(TOUPPER T_${tier} patterns)
+    if(${patterns})
+      raftkv_add_cases(${folder}/${tier} ${T_PROGRAM} ${tier} "${${patterns}}" "")
+    endif()
+  endforeach()
 endfunction()
 
 # ccache needs these settings for precompiled headers. Paths in the source folder count as relative, so that

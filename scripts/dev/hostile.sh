@@ -9,7 +9,7 @@
 #                   'stranger/*/http/*'. Without --minutes each runs once
 #   --dir DIR       the folder for the nodes' data, and for logs after a failure; default: in the build folder
 #
-# The last line is PASS or FAIL, and the exit code 0 or 1. docs/internals/testing.md has the rules.
+# The last line is PASS or FAIL, and the exit code 0 or 1. docs/internals/test-suites.md has the rules.
 # RAFTKV_BUILD_DIR=DIR uses the programs of another build; with RAFTKV_SKIP_BUILD=1 build/ is used as it is.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh

@@ -1,14 +1,7 @@
-"""Finds the tests whose files have one of these names in their path. For scripts/test.sh.
-
-  python3 scripts/dev/select_tests.py NAME ...
-
-A name that matches no test is looked up in the paths of the source files, and selects the tests of their modules.
-Prints three lines: the targets to build, a regular expression for ctest, and a filter for GoogleTest.
-"""
+"""Finds the tests that the names given to scripts/test.sh stand for."""
 
 import pathlib
 import re
-import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 TESTS = ROOT / "tests"
@@ -16,14 +9,15 @@ SOURCE_FOLDERS = ("base", "client", "raft", "resp", "server", "storage")
 SUITE = re.compile(r"^(?:TYPED_)?TEST(?:_[FP])?\(\s*(\w+)", re.MULTILINE)
 # The GoogleTest programs that are not named after their folder.
 PROGRAM_NAMES = dict(re.findall(r"raftkv_test\((\S+)[^)]*\bPROGRAM (\w+)", (TESTS / "CMakeLists.txt").read_text()))
-# What the tests in Python run, by their top folder.
-PROGRAMS = {
-    "integration": ["raftkv-server", "raftkv-server-next", "raftkv-cli", "rdb_tool", "chaos_clock", "chaos_disk", "chaos_proxy"],
-    "chaos": ["raftkv-server", "raftkv-cli", "raftkv-check", "chaos_client", "chaos_clock", "chaos_disk", "chaos_proxy", "chaos_redirect", "chaos_router"],
-    "structure": ["raftkv-server", "raftkv-cli"],
-}
 # The names that select the tests of modules without a folder in tests/unit.
 TESTED_ELSEWHERE = {"client/backup": "backup", "server/restore": "backup", "storage/archive": "archive", "storage/log": "log_store"}
+# containers.sh and kubernetes.sh run these inside the platforms that they set up.
+PLATFORM_TESTS = [TESTS / "containers/replace_image_test.py", TESTS / "kubernetes/chart_test.py"]
+
+
+def files_matching(name):
+    files = {*TESTS.rglob("*_test.cc"), *TESTS.rglob("*_test.py")}.difference(PLATFORM_TESTS)
+    return {file for file in files if name.removeprefix("tests/") in str(file.relative_to(TESTS))}
 
 
 def tests_of(source):
@@ -33,45 +27,31 @@ def tests_of(source):
 
 
 def resolve(name):
-    """Returns the parts of test paths that a name stands for; an empty set if it matches nothing."""
-    _, entries, _ = select([name])
-    if entries:
-        return {name}
+    """Returns the test files that have the name in their path, or else those of the source files that have it."""
+    if files := files_matching(name):
+        return files
     sources = (file.relative_to(ROOT) for top in SOURCE_FOLDERS for file in (ROOT / top).rglob("*") if file.is_file())
-    return {tests_of(source) for source in sources if name in str(source)}
+    return set().union(*map(files_matching, {tests_of(source) for source in sources if name in str(source)}))
 
 
-def select(names):
-    """Returns the targets, the ctest patterns and the GoogleTest suites, as sets."""
-    targets, entries, suites = set(), set(), set()
-    for file in [*TESTS.rglob("*_test.cc"), *TESTS.rglob("*_test.py")]:
-        path = file.relative_to(TESTS)
-        if not any(name.removeprefix("tests/") in str(path) for name in names):
-            continue
-        top = path.parts[0]
-        if file.suffix == ".cc":
-            targets.add(PROGRAM_NAMES.get(str(path.parent), path.parent.name + "_test"))
-            entries.add(str(path.parent))
-            suites.update(SUITE.findall(file.read_text()))
-        elif top in PROGRAMS:
-            targets.update(PROGRAMS[top])
-            entries.add(str(path).removesuffix("_test.py") if top == "integration" else top + "/.*")
-    return targets, entries, suites
+def suites_in(files):
+    return {suite for file in files for suite in SUITE.findall(file.read_text())}
 
 
-def main():
-    names = set()
-    for name in sys.argv[1:]:
-        resolved = resolve(name)
-        if not resolved:
-            sys.exit(f"no test or source file has '{name}' in its path; try a part of a path, such as hash or server/peer")
-        names |= resolved
-    targets, entries, suites = select(names)
-    print(" ".join(sorted(targets)))
-    print(f"^({'|'.join(sorted(entries))})$")
-    # Tests with parameters have a prefix, and typed tests a suffix.
-    print(":".join(f"{suite}.*:*/{suite}.*:{suite}/*" for suite in sorted(suites)) or "*")
+class Selection:
+    """The tests with one of these names; without names, all tests. Raises LookupError for a name that matches nothing."""
 
-
-if __name__ == "__main__":
-    main()
+    def __init__(self, names):
+        files = set()
+        for name in names or [""]:
+            if not (found := resolve(name)):
+                raise LookupError(f"no test or source file has '{name}' in its path; try a part of a path, such as hash or server/peer")
+            files |= found
+        self.python_files = sorted(file for file in files if file.suffix == ".py")
+        cpp_files = files.difference(self.python_files)
+        folders = sorted({file.parent.relative_to(TESTS) for file in cpp_files})
+        self.programs = [PROGRAM_NAMES.get(str(folder), folder.name + "_test") for folder in folders]
+        self.ctest_pattern = f"^({'|'.join(map(str, folders))})(/ci|/timing|/long)?$" if names else "."
+        # A GoogleTest filter for the other suites of these programs. Parameterized suites have a prefix, and typed ones a suffix.
+        others = suites_in(file for folder in folders for file in (TESTS / folder).glob("*_test.cc")) - suites_in(cpp_files)
+        self.excluded_cases = ":".join(f"{suite}.*:*/{suite}.*:{suite}/*" for suite in sorted(others))

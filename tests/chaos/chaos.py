@@ -26,6 +26,7 @@ from tests.chaos.upgrade import Upgrade
 from tests.chaos.witness import STREAM_MIB, Witness
 from tests.chaos import login, schedule, shards, sidecars
 from tests.harness.archiver import Archiver, Digests, wrong_restores
+from tests.harness.cluster import SANITIZED
 
 KINDS = {
     "kill": Kill,
@@ -85,7 +86,7 @@ class Run:
         if options.shards:
             return self.go_with_shards()
         disks = "disk" in options.faults and can_mount(self.folder) is None
-        clocks = "clock" in options.faults and os.path.exists(CLOCK) and TIME_FACTOR == 1
+        clocks = "clock" in options.faults and os.path.exists(CLOCK) and not SANITIZED
         flags = [f"--shard_id={options.seed % 16**40:040x}", f"--digest_interval_s={DIGEST_INTERVAL_S}"]
         if options.eviction:  # the keys of the history are never evicted, and need more room in a longer run
             flags.append(f"--maxmemory={4 * STREAM_MIB + math.ceil(options.minutes)}mb")  # a stream may take a quarter

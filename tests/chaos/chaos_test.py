@@ -7,17 +7,17 @@ import sys
 import tempfile
 import unittest
 
-from tests.chaos.chaos_cluster import BUILD_DIR, CLOCK, TIME_FACTOR, ChaosCluster, Proxy, Router
+import pytest
+
+from tests.chaos.chaos_cluster import BUILD_DIR, TIME_FACTOR, ChaosCluster, Proxy, Router
 from tests.chaos.chaos import KINDS
 from tests.chaos.checks import FINAL_CLIENT, ClockShifts, Problems, check_all
 from tests.chaos.shards_backup import compare_restored, keys_of, served_by
 from tests.chaos.shards_passwords import INTRUSION, Ledger
 from tests.chaos.sidecars import check_hidden
-from tests.harness.cluster import Cluster, main
+from tests.harness.cluster import SANITIZED, Cluster
 from tests.harness.wire import ErrorReply
 from tests.chaos.standalone_port import apart, longest_wait
-from tests.chaos.proxy_test import ProxyRules  # noqa: F401  (its tests belong to this run)
-from tests.chaos.router_test import RouterRules  # noqa: F401  (and these)
 from tests.chaos import schedule
 
 SHORT_RUN = ("--minutes", "0.6", "--faults", "kill,pause,partition,transfer")
@@ -279,7 +279,7 @@ class Schedule(unittest.TestCase):
         self.assertEqual(kinds, set(KINDS))
 
 
-@unittest.skipIf(TIME_FACTOR > 1 or not os.path.exists(CLOCK), "a sanitized server does not bear a preloaded library")
+@unittest.skipIf(SANITIZED, "not applicable: a sanitized server does not bear a preloaded library")
 class Clocks(unittest.TestCase):
     def test_the_wall_clock_of_a_node_jumps_alone_and_back(self):
         with tempfile.TemporaryDirectory(dir=BUILD_DIR) as folder:
@@ -298,6 +298,7 @@ class Clocks(unittest.TestCase):
                 self.assertAlmostEqual(difference(), 0, delta=5)
 
 
+@pytest.mark.timing
 class ShortRun(unittest.TestCase):
     def test_a_cluster_survives_kills_pauses_partitions_and_transfers(self):
         self.run_chaos(SHORT_RUN)
@@ -326,10 +327,6 @@ class ShortRun(unittest.TestCase):
         self.assertEqual(result.returncode, 0, f"{result.stdout}{result.stderr}\nall about it is in {folder}")
         self.assertIn("PASS: checked", result.stdout)
         # With a sanitizer the elections take most of so short a run, and some types are never written.
-        if TIME_FACTOR == 1:
+        if not SANITIZED:
             self.assertRegex(result.stdout, r"members compared: .* hash, .* list, .* set, .* stream, .* string, .* zset")
         shutil.rmtree(folder)
-
-
-if __name__ == "__main__":
-    main()

@@ -3,7 +3,8 @@ leader", "the third follower"). Which node that is, a fault finds out when it be
 
 import time
 
-from tests.chaos.chaos_cluster import CLOCK, TIME_FACTOR, ConnectionLost, ErrorReply, can_mount, until
+from tests.chaos.chaos_cluster import CLOCK, ConnectionLost, ErrorReply, can_mount, until
+from tests.harness.cluster import SANITIZED
 
 
 class Arena:
@@ -343,7 +344,7 @@ class Clock(Fault):
 
     @classmethod
     def unavailable(cls, arena):
-        if TIME_FACTOR > 1:
+        if SANITIZED:
             return "a sanitized server does not bear the preloaded library that shifts its clock"
         return None if arena.cluster.shifts_clocks else f"{CLOCK} is not built"
 

@@ -97,7 +97,3 @@ class Delivery(unittest.TestCase):
         self.assertEqual(self.found([2, 3], [3]), {"readers differ"})
         self.assertEqual(self.found([2], [2, 3]), {"readers differ"})
         self.assertEqual(self.found([2], [2], change=("gap",)), {"invented event"})
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -7,14 +7,14 @@ import os
 import subprocess
 import threading
 
-from tests.harness.cluster import CLI, TIME_FACTOR, die_with_parent, until
+from tests.harness.cluster import CLI, die_with_parent, patience, until
 from tests.harness.wire import ConnectionLost
 
 
 def offline(*words, **environment):
     """The JSON object of raftkv-cli backup list or restore."""
     command = [CLI, *map(str, words), "--json"]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=300 * TIME_FACTOR, env={**os.environ, **environment})
+    done = subprocess.run(command, capture_output=True, text=True, timeout=patience(300), env={**os.environ, **environment})
     assert done.stdout, f"{command} ended with {done.returncode}: {done.stderr}"
     result = json.loads(done.stdout)
     assert result["ok"] == (done.returncode == 0), (done.returncode, result)

@@ -4,7 +4,7 @@ import os
 import subprocess
 import tempfile
 
-from tests.harness.cluster import CLI, TIME_FACTOR, die_with_parent
+from tests.harness.cluster import CLI, die_with_parent, patience
 
 
 class BackgroundCli:
@@ -31,4 +31,4 @@ class BackgroundCli:
         return os.pread(self.log.fileno(), 1 << 20, 0).decode()
 
     def exit_code(self):
-        return self.process.wait(60 * TIME_FACTOR)
+        return self.process.wait(patience(60))

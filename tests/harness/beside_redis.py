@@ -7,18 +7,18 @@ import sys
 import tempfile
 import time
 
-from tests.harness.cluster import HOST, TIME_FACTOR, ClusterTestCase, die_with_parent, free_port_base, until
+from tests.harness.cluster import HOST, MEMORY_FACTOR, SANITIZED, ClusterTestCase, die_with_parent, free_port_base, patience, until
 from tests.harness.wire import Connection
 
 
 def seeds():
     """A fixed seed. When run by hand without a sanitizer, also a new one. CI must not fail at random."""
-    return (1,) if os.environ.get("CI") or TIME_FACTOR > 1 else (1, int(time.time()))
+    return (1,) if os.environ.get("CI") or SANITIZED else (1, int(time.time()))
 
 
 def rounds(usual):
     """Fewer for a server with a sanitizer, so that the test takes about as long."""
-    return max(1, round(usual / TIME_FACTOR))
+    return max(1, round(usual / MEMORY_FACTOR))
 
 
 def redis_answers(port):
@@ -66,6 +66,6 @@ class BesideRedis(ClusterTestCase):
             + ["--redis-port", str(self.redis_port), "--node-port", str(leader.port), *map(str, arguments)],
             capture_output=True,
             text=True,
-            timeout=400 * TIME_FACTOR,
+            timeout=patience(400),
         )
         self.assertEqual(result.returncode, 0, result.stdout[-4000:] + result.stderr[-2000:])

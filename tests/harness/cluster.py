@@ -2,6 +2,7 @@
 test: not after success, not after a failure, and not if the test itself is killed."""
 
 import atexit
+import contextlib
 import ctypes
 import os
 import random
@@ -9,13 +10,14 @@ import re
 import secrets
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
 import time
 import unittest
+from pathlib import Path
 
+from tests.harness import tolerance
 from tests.harness.ports import HOST, HTTP_OFFSET, PEER_OFFSET, SENTINEL_OFFSET, SINGLE_OFFSET, free_port_base
 from tests.harness.wire import Connection, ConnectionLost, ErrorReply, moved_to
 
@@ -26,13 +28,23 @@ SERVER = os.path.join(INSTALLED, "raftkv-server")
 NEXT_SERVER = os.path.join(BUILD_DIR, "raftkv-server-next")  # has one more cluster version, and the command NEXT.INCR
 CLI = os.path.join(INSTALLED, "raftkv-cli")
 SCRIPTS = os.path.join(ROOT, "scripts")
-# Builds with a sanitizer are slower, so every time limit is multiplied by this.
-TIME_FACTOR = float(os.environ.get("RAFTKV_TIME_FACTOR", "1"))
-# They also take more memory.
-MEMORY_FACTOR = TIME_FACTOR
+
+
+def cmake_setting(name):
+    """A variable of the build's CMake cache. Empty if it is not set, or if the directory only has the programs."""
+    cache = Path(BUILD_DIR, "CMakeCache.txt")
+    found = cache.exists() and re.search(rf"^{name}:\w+=(.*)", cache.read_text(), re.MULTILINE)
+    return found[1] if found else ""
+
+
+# A sanitizer, or coverage instrumentation, makes the programs slower and larger by about this factor.
+MEMORY_FACTOR = {"thread": 10, "address": 5, "Coverage": 5}.get(cmake_setting("RAFTKV_SANITIZE") or cmake_setting("CMAKE_BUILD_TYPE"), 1)
+SANITIZED = MEMORY_FACTOR > 1
+# Every time limit is multiplied by this.
+TIME_FACTOR = float(os.environ.get("RAFTKV_TIME_FACTOR", MEMORY_FACTOR))
 # These time limits of the servers are multiplied, too. Otherwise a node would take a slow one for a dead one.
 LIMITS_MS = {"election_timeout_ms": 400, "disk_stall_ms": 2000, "main_thread_busy_ms": 30_000}
-PATIENCE = [f"--{name}={round(ms * TIME_FACTOR)}" for name, ms in LIMITS_MS.items() if TIME_FACTOR > 1]
+SCALED_TIMEOUTS = [f"--{name}={round(ms * TIME_FACTOR)}" for name, ms in LIMITS_MS.items() if TIME_FACTOR > 1]
 # A node does not count as dead, or its disk as hung, if the machine stands still for some seconds. All releases have these flags.
 LONG_TIMEOUTS = [f"--election_timeout_ms={round(3000 * TIME_FACTOR)}", f"--disk_stall_ms={round(20000 * TIME_FACTOR)}"]
 # For tests that need the same leader from beginning to end, even if it gets less CPU time than its followers.
@@ -42,6 +54,16 @@ ALWAYS_IO_THREADS = "RAFTKV_TEST_ALWAYS_IO_THREADS"
 
 _libc = ctypes.CDLL(None, use_errno=True)
 _PR_SET_PDEATHSIG = 1
+
+
+def timeout_flags():
+    """The default flags of each node. A test's own flags override them."""
+    return SCALED_TIMEOUTS + (ONE_LEADER if tolerance.long_timeouts else [])
+
+
+def patience(seconds):
+    """How long to wait for something that takes at most `seconds` on an idle machine."""
+    return seconds * TIME_FACTOR * tolerance.slowdown()
 
 
 def die_with_parent():
@@ -59,31 +81,20 @@ def waited_s(pid):
 
 
 def until(condition, seconds, what, pause=0.02):
-    """Returns the first true value of condition(). Raises an error if there is none in time."""
-    end = time.monotonic() + seconds * TIME_FACTOR
+    """Returns the first true value of condition(); an error reply does not count. Raises an error if there is none in time."""
+    began = time.monotonic()
     while True:
+        waited = time.monotonic() - began
         value = condition()
-        if value:
+        if not isinstance(value, ErrorReply) and value:
             return value
-        if time.monotonic() > end:
-            raise TimeoutError(f"not within {seconds * TIME_FACTOR:g} s: {what}")
+        if waited > patience(seconds):
+            raise TimeoutError(f"not within {waited:.1f} s: {what} (last value: {value!r})")
         time.sleep(pause)
 
 
 def newest_cluster_version(server=SERVER):
     return int(re.search(r"cluster version (\d+)", subprocess.check_output([server, "--version"], text=True))[1])
-
-
-def address_from_outside():
-    """An address of this machine outside of the loopback network, or None."""
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
-        try:
-            probe.connect(("192.0.2.1", 9))  # sends nothing: the kernel only chooses a route
-            return probe.getsockname()[0]
-        except OSError:
-            pass
-    added = subprocess.run(["ip", "address", "replace", "192.0.2.10/32", "dev", "lo"], capture_output=True)
-    return "192.0.2.10" if added.returncode == 0 else None
 
 
 class Node:
@@ -127,7 +138,7 @@ class Node:
             f"--data_dir={self.data_dir}",
             *([f"--standalone_listen={self.single_host or self.host}:{self.single_port}"] if self.cluster.single else []),
             *(["--sentinel_listen=%s:%d" % self.sentinel_address] if self.cluster.sentinel else []),
-            *PATIENCE,
+            *timeout_flags(),
             *self.cluster.flags,
             *self.flags,
         ]
@@ -178,7 +189,7 @@ class Node:
         """SIGTERM. Returns the exit code."""
         self.expected_to_end = True
         self.process.send_signal(signal.SIGTERM)
-        return self.process.wait(timeout=seconds * TIME_FACTOR)
+        return self.process.wait(timeout=patience(seconds))
 
     def pause(self):
         self.process.send_signal(signal.SIGSTOP)
@@ -208,7 +219,7 @@ class Node:
         raise AssertionError(f"no {field}")
 
     def connect(self, timeout=10.0):
-        connection = Connection(self.address, timeout * TIME_FACTOR, self.cluster.tls)
+        connection = Connection(self.address, patience(timeout), self.cluster.tls)
         if self.cluster.password is not None:
             try:
                 reply = connection.call("AUTH", *filter(None, [self.cluster.user]), self.cluster.password)
@@ -252,22 +263,27 @@ class Node:
         except (OSError, ConnectionLost):
             return {}
 
-    def sanitizer_report(self):
-        """The beginning of a sanitizer's report in the log, if there is one."""
+    def _is_writing_log(self):
+        with contextlib.suppress(OSError):  # the process may exit meanwhile
+            return any(re.search(r"\(log-output\) [RD]", stat.read_text()) for stat in Path(f"/proc/{self.process.pid}/task").glob("*/stat"))
+
+    def log_text(self):
+        """All that the node has logged so far. A separate thread writes the lines, and on a busy machine it lags behind the replies."""
+        if self.alive():
+            until(lambda: not self._is_writing_log(), 20, f"{self} has written its log", pause=0.002)
         try:
-            with open(self.log_path, errors="replace") as log:
-                text = log.read()
+            return Path(self.log_path).read_text(errors="replace")
         except FileNotFoundError:
             return ""
+
+    def sanitizer_report(self):
+        """The beginning of a sanitizer's report in the log, if there is one."""
+        text = self.log_text()
         found = re.search(r"(WARNING: ThreadSanitizer|ERROR: \w+Sanitizer|runtime error:)", text)
         return text[max(0, found.start() - 200) : found.start() + 4000] if found else ""
 
     def log_tail(self, lines=25):
-        try:
-            with open(self.log_path, errors="replace") as log:
-                return "".join(log.readlines()[-lines:])
-        except FileNotFoundError:
-            return ""
+        return "".join(self.log_text().splitlines(keepends=True)[-lines:])
 
 
 class Cluster:
@@ -449,7 +465,7 @@ class Cluster:
 
     def call(self, *args, seconds=10):
         """Sends a command to the present leader. Sends it again only if that is surely safe."""
-        end = time.monotonic() + seconds * TIME_FACTOR
+        end = time.monotonic() + patience(seconds)
         while True:
             try:
                 reply = self.wait_leader(seconds).call(*args)
@@ -471,7 +487,7 @@ class Cluster:
             [CLI, *args, "--nodes", self.node_list],
             capture_output=True,
             text=True,
-            timeout=seconds * TIME_FACTOR,
+            timeout=patience(seconds),
             env={**os.environ, "RAFTKV_PASSWORD": self.password or "", "RAFTKV_USER": self.user or ""},
         )
 
@@ -499,7 +515,7 @@ class LeaderClient:
         self.connection = Connection(address, self.timeout)
 
     def call(self, *args, seconds=20.0):
-        end = time.monotonic() + seconds * TIME_FACTOR
+        end = time.monotonic() + patience(seconds)
         target = None
         while True:
             if time.monotonic() > end:
@@ -547,7 +563,7 @@ class ClusterTestCase(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.any_failed = False
+        cls.any_failed = False  # set by tests/conftest.py
         cls.cluster = Cluster(cls.NODES, cls.FLAGS, password=cls.PASSWORD, single=cls.SINGLE, sentinel=cls.SENTINEL, tls=cls.TLS)
         cls.cluster.__enter__()
 
@@ -560,24 +576,3 @@ class ClusterTestCase(unittest.TestCase):
 
     def setUp(self):
         self.cluster.wait_all()
-
-    def run(self, result=None):
-        before = len(result.failures) + len(result.errors)
-        super().run(result)
-        if len(result.failures) + len(result.errors) > before:
-            type(self).any_failed = True
-        return result
-
-
-def main():
-    for binary in (SERVER, CLI):
-        if not os.access(binary, os.X_OK):
-            sys.exit(f"{binary} is missing: build first, or set RAFTKV_BUILD_DIR")
-    # By default SIGTERM ends Python without any cleanup. ctest sends it to a test that takes too long.
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-    result = unittest.main(verbosity=2, exit=False).result
-    if not result.wasSuccessful():
-        sys.exit(1)
-    # A class or module that is skipped as a whole does not count in testsRun.
-    if result.testsRun == sum(isinstance(test, unittest.TestCase) for test, _ in result.skipped):
-        sys.exit(77)  # ctest's SKIP_RETURN_CODE

@@ -8,7 +8,7 @@ import time
 from tests.compat.differential import diff_commands, diff_containers, diff_newer, diff_redis, diff_redis_8, diff_scripts, diff_stream
 from tests.harness import any_command
 from tests.harness.beside_redis import rounds, seeds, start_redis
-from tests.harness.cluster import HOST, ONE_LEADER, TIME_FACTOR, ClusterTestCase, until
+from tests.harness.cluster import HOST, ONE_LEADER, TIME_FACTOR, ClusterTestCase, patience, until
 from tests.harness.wire import Connection
 
 # For a longer campaign.
@@ -171,7 +171,7 @@ class Followed(ClusterTestCase):
 
     def start_replica(self, port=None, *arguments):
         arguments = ["--replicaof", HOST, str(port or self.leader.port), "--logfile", "log", *arguments]
-        return self.enterContext(Connection((HOST, start_redis(self, arguments, program=self.PROGRAM)), 10 * TIME_FACTOR))
+        return self.enterContext(Connection((HOST, start_redis(self, arguments, program=self.PROGRAM)), patience(10)))
 
     def log_of(self, replica):
         with open(os.path.join(replica.call("CONFIG", "GET", "dir")[1].decode(), "log"), errors="replace") as log:

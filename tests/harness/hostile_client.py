@@ -30,7 +30,7 @@ import threading
 import time
 
 from tests.harness.any_command import Calls, pipeline, read_commands
-from tests.harness.cluster import MEMORY_FACTOR, TIME_FACTOR, Cluster, die_with_parent, until, waited_s
+from tests.harness.cluster import MEMORY_FACTOR, SANITIZED, TIME_FACTOR, Cluster, die_with_parent, until, waited_s
 from tests.harness.wire import Connection, ConnectionLost, ErrorReply, encode, moved_to
 
 MIB = 1 << 20
@@ -256,7 +256,7 @@ class Watch:
 def limit_memory():
     """Runs in each new server, so that an error ends the server and does not use up the machine's memory."""
     die_with_parent()
-    if MEMORY_FACTOR == 1:  # sanitizers reserve terabytes
+    if not SANITIZED:  # sanitizers reserve terabytes
         resource.setrlimit(resource.RLIMIT_AS, (6 << 30, 6 << 30))
 
 

@@ -8,7 +8,7 @@ import signal
 import subprocess
 import time
 
-from tests.harness.cluster import CLI, TIME_FACTOR
+from tests.harness.cluster import CLI, TIME_FACTOR, patience
 from tests.harness.wire import Connection, ConnectionLost, ErrorReply, encode, moved_to
 
 
@@ -147,7 +147,7 @@ class Load:
 
     def wait_acknowledged_after(self, moment, seconds):
         """Waits until a write that was sent after `moment` is acknowledged."""
-        end = time.monotonic() + seconds
+        end = time.monotonic() + patience(seconds)
         while max(self.last_sent) <= moment:
             if time.monotonic() > end:
                 raise TimeoutError(f"no write was acknowledged within {seconds:g} s")
@@ -223,7 +223,7 @@ class Bench:
         self.seconds = round(seconds * TIME_FACTOR)
         self.process = subprocess.Popen(
             [CLI, "bench", "--nodes", cluster.node_list, "--json", "--verify", "--duration_s", str(self.seconds)]
-            + ["--clients", str(clients), "--timeout_ms", str(round(10000 * TIME_FACTOR)), *flags],
+            + ["--clients", str(clients), "--timeout_ms", str(round(1000 * patience(10))), *flags],
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
             text=True,
@@ -238,7 +238,7 @@ class Bench:
             self.process.wait()
 
     def finish(self):
-        out, err = self.process.communicate(timeout=self.seconds + 60 * TIME_FACTOR)
+        out, err = self.process.communicate(timeout=self.seconds + patience(60))
         outcome = json.loads(out)
         outcome["said"] = err
         return outcome

@@ -11,7 +11,7 @@ import sys
 
 from tests.harness.any_command import read_commands
 from tests.harness.archiver import Archiver
-from tests.harness.cluster import TIME_FACTOR, Cluster, Node, until
+from tests.harness.cluster import Cluster, Node, patience, until
 from tests.harness.mixed_writes import families
 from tests.harness.wire import ErrorReply
 
@@ -97,7 +97,7 @@ def make_leader(cluster, node):
 def restored_digest(build, archive, index, out):
     """Runs the server as raftkv-cli restore does, because an emulated raftkv-cli can't start another program."""
     flags = [f"--restore={archive}", f"--restore_before_index={index + 1}", f"--restore_out={out}", "--print_json"]
-    done = subprocess.run([server_of(build), *flags], capture_output=True, text=True, timeout=60 * TIME_FACTOR)
+    done = subprocess.run([server_of(build), *flags], capture_output=True, text=True, timeout=patience(60))
     assert done.returncode == 0, f"{build} can't restore the backup: {done.stdout} {done.stderr}"
     os.remove(out)
     return json.loads(done.stdout)["digest"]

@@ -7,7 +7,7 @@ import pathlib
 import shutil
 import subprocess
 
-from tests.harness.cluster import BUILD_DIR, TIME_FACTOR
+from tests.harness.cluster import BUILD_DIR, patience
 
 NODE_SOURCES = os.path.join(os.path.dirname(os.path.abspath(__file__)), "node")
 
@@ -41,7 +41,7 @@ def install_node_packages(sources, name, seconds=240):
         stamp = os.path.join(home, "node_modules", ".installed")
         if not os.path.exists(stamp) or pathlib.Path(stamp).read_text() != wanted:
             result = subprocess.run(
-                ["npm", "ci", "--ignore-scripts"], capture_output=True, timeout=seconds * TIME_FACTOR, cwd=home
+                ["npm", "ci", "--ignore-scripts"], capture_output=True, timeout=patience(seconds), cwd=home
             )
             if result.returncode != 0:
                 raise AssertionError(f"npm ci failed: {result.stderr.decode()}")

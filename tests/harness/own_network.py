@@ -1,4 +1,4 @@
-"""Network namespaces, for tests of default ports."""
+"""Network namespaces, for tests of default ports and of remote clients."""
 
 import ctypes
 import fcntl
@@ -8,6 +8,8 @@ import struct
 
 CLONE_NEWNET = 0x40000000
 CLONE_NEWUSER = 0x10000000
+# A further address in the namespace. A server treats a client that connects to it as remote.
+OUTSIDE_ADDRESS = "192.0.2.10"
 
 
 def enter_own_network():
@@ -17,4 +19,6 @@ def enter_own_network():
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as control:
         request = struct.pack("16sH14x", b"lo", 0x1 | 0x40)  # IFF_UP | IFF_RUNNING
         fcntl.ioctl(control, 0x8914, request)  # SIOCSIFFLAGS
+        request = struct.pack("16sH2x4s16x", b"lo:outside", socket.AF_INET, socket.inet_aton(OUTSIDE_ADDRESS))
+        fcntl.ioctl(control, 0x8916, request)  # SIOCSIFADDR
     return True

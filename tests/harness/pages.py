@@ -22,6 +22,11 @@ def commands_in(session):
     return "".join(re.findall(r"^\$ (.*\n)", session, re.MULTILINE))
 
 
+def steps_in(session):
+    """The same commands, each with its output."""
+    return re.findall(r"^\$ (.*)\n((?:(?!\$ ).*\n)*)", session, re.MULTILINE)
+
+
 def filled(commands, replacements):
     """The commands with real values in place of the page's examples."""
     pattern = "|".join(map(re.escape, sorted(replacements, key=len, reverse=True)))

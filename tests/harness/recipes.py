@@ -10,7 +10,7 @@ import itertools
 import random
 import threading
 
-from tests.harness.cluster import TIME_FACTOR, LeaderClient
+from tests.harness.cluster import TIME_FACTOR, LeaderClient, patience
 from tests.harness.wire import ConnectionLost, ErrorReply, encode
 
 CLIENTS = 50
@@ -22,7 +22,7 @@ class Unknown(Exception):
 
 class Client(LeaderClient):
     def __init__(self, addresses, number):
-        super().__init__(addresses, timeout=30 * TIME_FACTOR)
+        super().__init__(addresses, timeout=patience(30))
         self.number = number
         self.watching = None  # the connection on which WATCH was sent
 

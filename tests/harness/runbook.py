@@ -13,7 +13,7 @@ from pathlib import Path
 
 from tests.chaos.migration import Migrate
 from tests.chaos.shards import slot_of
-from tests.harness.cluster import BUILD_DIR, TIME_FACTOR, until
+from tests.harness.cluster import BUILD_DIR, TIME_FACTOR, patience, until
 from tests.harness.shards import ShardedCluster, shard_state
 from tests.harness.wire import ErrorReply
 
@@ -53,7 +53,7 @@ class RunbookTestCase(unittest.TestCase):
             env={**os.environ, "PATH": f"{BUILD_DIR}:{os.environ['PATH']}", **self.login},
             capture_output=True,
             text=True,
-            timeout=90 * TIME_FACTOR,
+            timeout=patience(90),
         )
         self.transcript += f"\n$ raftkv-cli {command}\n{done.stdout}{done.stderr}"
         return done.returncode, done.stdout + done.stderr

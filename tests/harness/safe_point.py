@@ -6,7 +6,7 @@ import select
 import time
 import unittest
 
-from tests.harness.cluster import HOST, TIME_FACTOR, Cluster, until
+from tests.harness.cluster import HOST, TIME_FACTOR, Cluster, patience, until
 from tests.harness.wire import Connection, ConnectionLost, encode
 
 TIMEOUT_S = 5  # so that a test which is descheduled for a moment does not count as silent
@@ -23,7 +23,7 @@ class SafePointCase(unittest.TestCase):
         self.follower = self.cluster.nodes[-1]
 
     def connect(self, port):
-        client = self.enterContext(Connection((HOST, port), 20 * TIME_FACTOR, self.cluster.tls))
+        client = self.enterContext(Connection((HOST, port), patience(20), self.cluster.tls))
         for _ in range(4):  # moves the connection to an I/O thread
             self.assertEqual(client.call("PING"), "PONG")
         return client

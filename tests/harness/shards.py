@@ -6,7 +6,7 @@ import shutil
 import time
 
 from tests.harness.background_cli import BackgroundCli
-from tests.harness.cluster import TIME_FACTOR, Cluster
+from tests.harness.cluster import Cluster, patience
 from tests.harness.wire import ErrorReply, moved_to
 
 SLOTS = 16384
@@ -68,7 +68,7 @@ class ShardedCluster:
 
     def change(self, *args, seconds=60):
         """Runs raftkv-cli shards, which must succeed. Returns its output."""
-        done = self.run_cli("shards", *args, f"--timeout_ms={round(10_000 * TIME_FACTOR)}", seconds=seconds)
+        done = self.run_cli("shards", *args, f"--timeout_ms={round(1000 * patience(10))}", seconds=seconds)
         assert done.returncode == 0, f"shards {args}: {done.stdout}{done.stderr}"
         return done.stdout
 
@@ -91,7 +91,7 @@ class ShardedCluster:
 
     def call(self, *args, seconds=10):
         """Follows redirects. Sends the command again only if that is surely safe."""
-        end = time.monotonic() + seconds * TIME_FACTOR
+        end = time.monotonic() + patience(seconds)
         running = [node for node in self.nodes if node.alive() and not node.paused]
         node = running[0]
         while True:
@@ -115,7 +115,7 @@ class Mover(BackgroundCli):
 
     def __init__(self, owner, sharded, *args):
         first = next(iter(sharded.shards.values()))
-        super().__init__(owner, first, "shards", *args, f"--timeout_ms={round(10_000 * TIME_FACTOR)}", "--spool_dir", first.home)
+        super().__init__(owner, first, "shards", *args, f"--timeout_ms={round(1000 * patience(10))}", "--spool_dir", first.home)
 
     def finish(self):
         assert self.exit_code() == 0, self.output()

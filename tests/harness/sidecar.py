@@ -6,7 +6,7 @@ import tempfile
 import urllib.error
 import urllib.request
 
-from tests.harness.cluster import CLI, TIME_FACTOR, die_with_parent, until
+from tests.harness.cluster import CLI, die_with_parent, patience, until
 from tests.harness.ports import HOST, HTTP_OFFSET, free_port_base
 from tests.harness.wire import Connection
 
@@ -51,19 +51,19 @@ class Sidecar:
     def terminate(self):
         """SIGTERM. Returns the exit code."""
         self.process.terminate()
-        return self.process.wait(15 * TIME_FACTOR)
+        return self.process.wait(patience(15))
 
     def output(self):
         return os.pread(self.log.fileno(), 1 << 20, 0).decode()
 
     def connect(self, timeout=30.0):
         """The connection is not logged in."""
-        return Connection(self.address, timeout * TIME_FACTOR)
+        return Connection(self.address, patience(timeout))
 
     def get(self, path):
         """The status and the body of an HTTP request."""
         try:
-            response = urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://{self.http_address}{path}", timeout=10 * TIME_FACTOR)
+            response = urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://{self.http_address}{path}", timeout=patience(10))
         except urllib.error.HTTPError as error:
             response = error
         with response:

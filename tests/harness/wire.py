@@ -4,6 +4,8 @@ import socket
 import threading
 import time
 
+from tests.harness import tolerance
+
 CRLF = b"\r\n"
 
 # These errors say that the command has had no effect, and will have none.
@@ -12,6 +14,10 @@ DEFINITE = ("MOVED", "ASK", "CLUSTERDOWN", "TRYAGAIN", "LOADING", "READONLY", "M
 
 class ErrorReply(str):
     """An error reply as a value, such as "MOVED 7 127.0.0.1:7002"."""
+
+    def __bool__(self):
+        # Either answer would let an error satisfy some assertion: assertTrue(reply) or assertFalse(reply).
+        raise AssertionError(f"an error reply was used as a condition: {self}")
 
     @property
     def code(self):
@@ -47,7 +53,8 @@ class Connection:
     """One connection, for RESP2 and RESP3. A read that takes longer than `timeout` raises an error. `tls`: an
     ssl.SSLContext."""
 
-    def __init__(self, address, timeout=10.0, tls=None):
+    def __init__(self, address, timeout=None, tls=None):
+        timeout = timeout or 10 * tolerance.slowdown()
         self.address = address
         if isinstance(address, str):  # the path of a unix socket
             self.socket = socket.socket(socket.AF_UNIX)

@@ -2,8 +2,12 @@
 
 import unittest
 
-from tests.harness.cluster import TIME_FACTOR, main
+import pytest
+
+from tests.harness.cluster import SANITIZED
 from tests.hostile.campaign import Campaign, obstacle
+
+pytestmark = [pytest.mark.long, pytest.mark.timing]
 
 ATTACKS = (
     "app/arguments/subscribe/main",
@@ -16,12 +20,8 @@ ATTACKS = (
 )
 
 
-@unittest.skipIf(TIME_FACTOR > 1, "sanitizers need more memory")
+@unittest.skipIf(SANITIZED, "not applicable: sanitizers need more memory")
 @unittest.skipIf(obstacle(), obstacle())
 class Attacks(unittest.TestCase):
     def test_no_node_ends_and_well_behaved_clients_are_served(self):
         self.assertEqual(Campaign(seed=1).run(ATTACKS, minutes=0), [])
-
-
-if __name__ == "__main__":
-    main()

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import yaml
 
-from tests.harness.cluster import BUILD_DIR, ROOT, main
+from tests.harness.cluster import BUILD_DIR, ROOT
 from tests.harness.pages import blocks_of
 
 CHART = Path(ROOT, "packaging/helm/raftkv")
@@ -231,7 +231,3 @@ class Template(unittest.TestCase):
     def test_the_longest_release_name_fits_all_objects(self):
         for kind, name in render(EVERYTHING | {"bootstrap": in_hours(1), "restore.claim": "old", "shards": 10}, "r" * 53):
             self.assertLessEqual(len(name), 52 if kind in ("CronJob", "StatefulSet") else 63, name)
-
-
-if __name__ == "__main__":
-    main()

@@ -100,7 +100,3 @@ class Verdict(unittest.TestCase):
     def test_a_short_or_unfinished_run_does_not_pass(self):
         for records in ([], healthy_run(3), healthy_run(100), healthy_run()[:-1]):
             self.assertEqual(judge(records)[0], "INCONCLUSIVE")
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,14 +1,11 @@
 """Checks those rules of the source tree that a compiler can't check.
 
-    check_tree.py ROOT [--server PATH [--optimized]]
-
 The rules: which files may include which headers, which class alone uses TCP, how large a file and a folder may be, no
-words for unfinished work, and documents that agree with the program (see also check_docs.py). With --server, the
-pages of commands and settings must be what that program prints. With --optimized, its walk over the dataset must
+words for unfinished work, and documents that agree with the program (see also check_docs.py). Given a server, the
+pages of commands and settings must be what that program prints. If it is optimized, its walk over the dataset must
 contain prefetches.
 """
 
-import argparse
 import collections
 import graphlib
 import os
@@ -17,7 +14,7 @@ import re
 import subprocess
 import sys
 
-import check_docs
+from tests.structure import check_docs
 
 LINES_MAX = 1000
 UNITS_MAX = 24
@@ -321,15 +318,6 @@ def check_named_tests(root):
                 yield f"{path}: there is no test {name}"
 
 
-def check_registered_tests(root):
-    """ctest runs only the integration tests that are listed."""
-    listing = "tests/integration/CMakeLists.txt"
-    listed = re.findall(r"^raftkv_python_test\((\S+)", read_document(root, listing), re.MULTILINE)
-    for path in files_under(root, ("tests/integration",), ("_test.py",)):
-        if path.removeprefix("tests/").removesuffix("_test.py") not in listed:
-            yield f"{path} never runs: add it to {listing}"
-
-
 def check_printed(root, command, what):
     """The copy in docs/ must be the same as what the command prints."""
     flag, document = f"--print_{what}_md", f"docs/reference/{what}.md"
@@ -353,7 +341,6 @@ def problems(root, server=None, optimized=False):
     yield from check_handlers(root)
     yield from check_flags(root)
     yield from check_named_tests(root)
-    yield from check_registered_tests(root)
     yield from check_docs.problems(root)
     if server:
         for what in ("commands", "metrics", "settings"):
@@ -361,22 +348,3 @@ def problems(root, server=None, optimized=False):
         yield from check_printed(root, [sys.executable, os.path.join(root, "packaging/manuals.py"), os.path.dirname(server)], "cli")
     if optimized:
         yield from check_walk(server)
-
-
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
-    parser.add_argument("root")
-    parser.add_argument("--server")
-    parser.add_argument("--optimized", action="store_true", help="the server is not a debug build")
-    arguments = parser.parse_args()
-    if arguments.optimized and not arguments.server:
-        parser.error("--optimized is a fact of --server: name the program too")
-    found = list(problems(arguments.root, arguments.server, arguments.optimized))
-    for problem in found:
-        print(problem)
-    print(f"{len(found)} problem(s)")
-    sys.exit(1 if found else 0)
-
-
-if __name__ == "__main__":
-    main()

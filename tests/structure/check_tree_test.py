@@ -5,8 +5,7 @@ import os
 import tempfile
 import unittest
 
-import check_docs
-import check_tree
+from tests.structure import check_docs, check_tree
 
 
 class Tree(unittest.TestCase):
@@ -41,12 +40,6 @@ class Tree(unittest.TestCase):
         self.assertEqual(self.found(), [])
         self.write("raft/c.h", "namespace raft {\nstruct Log : Base {};\n}  // namespace raft\n")
         self.assertIn("defines raft::Log, too", self.found()[0])
-
-    def test_each_integration_test_is_registered(self):
-        self.write("tests/integration/cluster/new_test.py", "")
-        self.assertIn("never runs", self.found()[0])
-        self.write("tests/integration/CMakeLists.txt", "raftkv_python_test(integration/cluster/new 120)\n")
-        self.assertEqual(self.found(), [])
 
     def test_a_folder_of_the_server_includes_only_lower_layers(self):
         self.write("server/peer/transport/link.h", '#include "server/net/sockets.h"\n#include "server/peer/frame.h"\n')
@@ -243,7 +236,3 @@ class Tree(unittest.TestCase):
         self.assertEqual(self.found(), [])
         self.write("docs/a.dot", "new")
         self.assertEqual(self.found(), ["docs/a.svg is out of date: run scripts/dev/diagrams.sh"])
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=2)

@@ -1,7 +1,6 @@
 """Who may use a node: passwords, protected mode, and what clients without access can do."""
 
 import os
-import pathlib
 import re
 import signal
 import socket
@@ -9,9 +8,11 @@ import subprocess
 import unittest
 from contextlib import suppress
 
+import pytest
 import redis
 
-from tests.harness.cluster import BUILD_DIR, CLI, SERVER, TIME_FACTOR, Cluster, ClusterTestCase, address_from_outside, main, until
+from tests.harness.cluster import CLI, SERVER, Cluster, ClusterTestCase, cmake_setting, patience, until
+from tests.harness.own_network import OUTSIDE_ADDRESS
 from tests.harness.wire import Connection, ConnectionLost, encode
 
 NOAUTH = "NOAUTH Authentication required."
@@ -151,7 +152,7 @@ class Password(ClusterTestCase):
 
         def run(*more):
             return subprocess.run(
-                command + list(more), capture_output=True, text=True, timeout=30 * TIME_FACTOR, env=clean
+                command + list(more), capture_output=True, text=True, timeout=patience(30), env=clean
             )
 
         self.assertEqual(run(f"--password_file={self.cluster.password_file}").stdout, "2\n")
@@ -189,12 +190,8 @@ class UnauthenticatedMemory(unittest.TestCase):
             self.assertEqual(user.call("EXEC"), ["OK"])
 
 
+@pytest.mark.own_network
 class ProtectedMode(unittest.TestCase):
-    def setUp(self):
-        self.outside = address_from_outside()
-        if self.outside is None:
-            self.skipTest("this machine has no address but the loopback ones")
-
     def open_to_the_network(self, **options):
         cluster = Cluster(1, **options)
         cluster.flags.append(f"--listen=0.0.0.0:{cluster.nodes[0].port}")
@@ -202,7 +199,7 @@ class ProtectedMode(unittest.TestCase):
 
     def from_outside(self, node, *command):
         """The reply that a client from the network gets, for a command or without sending one."""
-        with Connection((self.outside, node.port)) as connection:
+        with Connection((OUTSIDE_ADDRESS, node.port)) as connection:
             return connection.call(*command) if command else connection.read()
 
     def test_without_a_password_only_this_machine_is_answered(self):
@@ -219,7 +216,7 @@ class ProtectedMode(unittest.TestCase):
         cluster = Cluster(1)
         self.addCleanup(cluster.close)
         node = cluster.nodes[0]
-        cluster.flags.append(f"--listen={self.outside}:{node.port}")
+        cluster.flags.append(f"--listen={OUTSIDE_ADDRESS}:{node.port}")
         node.start()
         until(lambda: "All other clients receive a DENIED error" in node.log_tail(100), 20, "the warning")
 
@@ -243,7 +240,7 @@ class WithoutSecret(unittest.TestCase):
         cluster = Cluster(3, [self.NO_SECRET])
         self.addCleanup(cluster.close)
         node = cluster.nodes[0].start()
-        self.assertEqual(node.process.wait(20 * TIME_FACTOR), os.EX_CONFIG)
+        self.assertEqual(node.process.wait(patience(20)), os.EX_CONFIG)
         self.assertIn(self.ADVICE, node.log_tail())
 
     def test_a_node_alone_accepts_no_peer(self):
@@ -259,8 +256,8 @@ class WithoutSecret(unittest.TestCase):
 
 class Hardening(unittest.TestCase):
     def test_the_release_build_is_hardened(self):
-        if "CMAKE_BUILD_TYPE:STRING=Release" not in pathlib.Path(BUILD_DIR, "CMakeCache.txt").read_text():
-            self.skipTest("only the release build is hardened")
+        if cmake_setting("CMAKE_BUILD_TYPE") != "Release":
+            self.skipTest("not applicable: only the release build is hardened")
         described = subprocess.run(["readelf", "-W", "--dynamic", "--dyn-syms", SERVER], capture_output=True, text=True, check=True).stdout
         for sign in (r"\bPIE\b", r"\bNOW\b", "__stack_chk_fail", r"__(?!stack)\w+_chk\b"):
             self.assertTrue(re.search(sign, described), sign)
@@ -274,7 +271,3 @@ class HangUp(ClusterTestCase):
         node.process.send_signal(signal.SIGHUP)
         until(lambda: "no files to reload" in node.log_tail(), 5, "the node logs the signal")
         self.assertEqual(node.call("SET", "x", "1"), "OK")
-
-
-if __name__ == "__main__":
-    main()

@@ -16,7 +16,7 @@ from pathlib import Path
 import redis
 
 from tests.harness.change_recipes import RULES, recipes
-from tests.harness.cluster import HOST, TIME_FACTOR, ClusterTestCase, die_with_parent, main, until
+from tests.harness.cluster import HOST, TIME_FACTOR, ClusterTestCase, die_with_parent, patience, until
 
 TTL_MS = round(1000 * TIME_FACTOR)
 LONG_TTL_MS = 3_600_000
@@ -52,7 +52,7 @@ class Recipes(ClusterTestCase):
     def setUp(self):
         super().setUp()
         logging.disable(logging.WARNING)
-        self.options = dict(host=HOST, port=self.cluster.followers()[0].single_port, socket_timeout=5 * TIME_FACTOR)
+        self.options = dict(host=HOST, port=self.cluster.followers()[0].single_port, socket_timeout=patience(5))
         self.options.update(decode_responses=True, encoding_errors="backslashreplace")
         self.client = self.enterContext(redis.Redis(**self.options))
         self.home = Path(tempfile.mkdtemp(dir=self.cluster.home))
@@ -291,7 +291,3 @@ class Recipes(ClusterTestCase):
         self.assertEqual(len(terms), len(dict(terms)), "two leaders have shared a token")
         expiries = [event["op"] for _, event in self.call("XRANGE", "{election}:changes", "-", "+")].count("expired")
         self.assertLessEqual(token, expiries + 1, "a term has begun before the previous lease expired")
-
-
-if __name__ == "__main__":
-    main()

@@ -8,11 +8,12 @@ import time
 import unittest
 import uuid
 
+import pytest
 import redis
 from redis.cluster import ClusterNode, RedisCluster
 from redis.exceptions import RedisClusterException
 
-from tests.harness.cluster import HOST, ROOT, TIME_FACTOR, ClusterTestCase, main, until
+from tests.harness.cluster import HOST, ROOT, TIME_FACTOR, ClusterTestCase, patience, until
 from tests.harness.node_clients import install_newest_node_clients, install_node_clients
 from tests.harness.redis_py import install_newest_redis_py
 
@@ -40,7 +41,7 @@ ALWAYS_THERE = {"ping_inline", "ping_mbulk", "set", "get", "incr", "mset"}
 
 def run(*command, stdin=None, seconds=60, **more):
     return subprocess.run(
-        command, input=stdin, capture_output=True, timeout=seconds * TIME_FACTOR, **more
+        command, input=stdin, capture_output=True, timeout=patience(seconds), **more
     )
 
 
@@ -64,6 +65,7 @@ class RedisCli(ClusterTestCase):
             self.cli(follower.port, "SET", "x", "42"), f"MOVED 16287 {HOST}:{leader.port}"
         )
 
+    @pytest.mark.quick
     def test_cluster_mode_follows_the_leader(self):
         follower = self.cluster.followers()[0]
         self.assertEqual(self.cli(follower.port, "SET", "followed", "1", options=["-c"]), "OK")
@@ -142,13 +144,13 @@ class RedisBenchmark(ClusterTestCase):
 class RedisPy(ClusterTestCase):
     def client(self, node=None, **more):
         node = node or self.cluster.wait_leader()
-        client = redis.Redis(HOST, node.port, decode_responses=True, socket_timeout=20, **more)
+        client = redis.Redis(HOST, node.port, decode_responses=True, socket_timeout=patience(20), **more)
         self.addCleanup(client.close)
         return client
 
     def cluster_client(self):
         nodes = [ClusterNode(HOST, node.port) for node in self.cluster.nodes]
-        client = RedisCluster(startup_nodes=nodes, decode_responses=True, socket_timeout=20)
+        client = RedisCluster(startup_nodes=nodes, decode_responses=True, socket_timeout=patience(20))
         self.addCleanup(client.close)
         return client
 
@@ -168,7 +170,7 @@ class RedisPy(ClusterTestCase):
         self.assertEqual(client.type("py:a"), "string")
         self.assertEqual(set(client.scan_iter("py:[ab]")), {"py:a", "py:b"})
 
-    @unittest.skipIf(redis.VERSION < (5, 1), "this release has no cache")
+    @unittest.skipIf(redis.VERSION < (5, 1), "not applicable: this redis-py has no cache; NewestRedisPy runs the case")
     def test_its_cache_learns_of_a_change(self):
         from redis.cache import CacheConfig
 
@@ -203,7 +205,7 @@ class RedisPy(ClusterTestCase):
         aborted = []
 
         def increment(times):
-            client = redis.Redis(HOST, leader.port, socket_timeout=20)
+            client = redis.Redis(HOST, leader.port, socket_timeout=patience(20))
             for _ in range(times):
                 with client.pipeline() as pipe:
                     while True:
@@ -222,10 +224,11 @@ class RedisPy(ClusterTestCase):
         for thread in threads:
             thread.start()
         for thread in threads:
-            thread.join(timeout=60)
+            thread.join(timeout=patience(60))
         self.assertEqual(self.client().get("py:watched"), "200")
         self.assertGreater(len(aborted), 0, "nothing ever collided: the test shows nothing")
 
+    @pytest.mark.quick
     def test_a_lock_with_set_nx_px_excludes(self):
         leader = self.cluster.wait_leader()
         inside = []
@@ -233,7 +236,7 @@ class RedisPy(ClusterTestCase):
         taken = []
 
         def worker():
-            client = redis.Redis(HOST, leader.port, decode_responses=True, socket_timeout=20)
+            client = redis.Redis(HOST, leader.port, decode_responses=True, socket_timeout=patience(20))
             for _ in range(20):
                 token = uuid.uuid4().hex
                 while not client.set("py:lock", token, nx=True, px=30000):
@@ -251,7 +254,7 @@ class RedisPy(ClusterTestCase):
         for thread in threads:
             thread.start()
         for thread in threads:
-            thread.join(timeout=60)
+            thread.join(timeout=patience(60))
         self.assertEqual(len(taken), 100)
         self.assertEqual(collisions, [])
 
@@ -264,6 +267,7 @@ class RedisPy(ClusterTestCase):
             self.assertLess(time.monotonic(), end, "the lock never expired")
             time.sleep(0.01)
 
+    @pytest.mark.quick
     def test_the_cluster_client_finds_the_leader(self):
         client = self.cluster_client()
         for i in range(200):
@@ -354,9 +358,5 @@ class NewestRedisPy(unittest.TestCase):
     def test_it_passes_the_tests_of_the_old_release(self):
         python = install_newest_redis_py()
         for module, case in (("clients_test", "RedisPy"), ("sentinel_test", "NodeFailures")):
-            result = run(python, "-B", "-m", f"tests.integration.clients.{module}", case, cwd=ROOT, seconds=200)
+            result = run(python, "-B", "-m", "pytest", f"tests/integration/clients/{module}.py::{case}", cwd=ROOT, seconds=200)
             self.assertEqual(result.returncode, 0, result.stderr.decode())
-
-
-if __name__ == "__main__":
-    main()

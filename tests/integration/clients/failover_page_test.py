@@ -7,10 +7,14 @@ import re
 import sys
 import time
 
-from tests.harness.cluster import HOST, TIME_FACTOR, ClusterTestCase, main, until
+import pytest
+
+from tests.harness.cluster import HOST, TIME_FACTOR, ClusterTestCase, until
 from tests.harness.failover import Application
 from tests.harness.pages import blocks_of, section_of
 from tests.harness.sidecar import Sidecar
+
+pytestmark = [pytest.mark.long, pytest.mark.timing]
 
 PAGE = "../using/failover.md"
 
@@ -160,7 +164,3 @@ class ClusterMode(Route, ClusterTestCase):
     @classmethod
     def addresses(cls):
         return {f"10.0.0.{node.id}": node.port for node in cls.cluster.nodes}
-
-
-if __name__ == "__main__":
-    main()

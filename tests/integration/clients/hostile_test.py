@@ -7,7 +7,9 @@ import socket
 import threading
 import time
 
-from tests.harness.cluster import HOST, MEMORY_FACTOR, ONE_LEADER, TIME_FACTOR, ClusterTestCase, main, until
+import pytest
+
+from tests.harness.cluster import HOST, MEMORY_FACTOR, ONE_LEADER, TIME_FACTOR, ClusterTestCase, patience, until
 from tests.harness.wire import Connection, ConnectionLost, ErrorReply, encode
 
 MIB = 1 << 20
@@ -48,7 +50,7 @@ class Bystander:
         if kind is None:
             until(lambda: self.rounds >= 5 or self.error, 20, "the bystander is served")
         self.stop.set()
-        self.thread.join(timeout=30)
+        self.thread.join(timeout=patience(30))
         if kind is None and self.error is not None:
             raise self.error
 
@@ -145,7 +147,7 @@ class Hostile(ClusterTestCase):
         """Sends the result of make() on many connections, reads a little, and closes them without a proper end."""
         for _ in range(connections):
             try:
-                with socket.create_connection((HOST, port), timeout=5) as raw:
+                with socket.create_connection((HOST, port), timeout=patience(5)) as raw:
                     raw.settimeout(0.02)
                     raw.sendall(make())
                     try:
@@ -155,6 +157,7 @@ class Hostile(ClusterTestCase):
             except OSError:
                 pass  # the node may close first
 
+    @pytest.mark.timing
     def test_random_bytes_on_the_client_port_disturb_nobody(self):
         rng = random.Random(1)
         valid = encode("SET", "noise", "x" * 50) + encode("GET", "noise") + b"PING\r\n"
@@ -172,6 +175,7 @@ class Hostile(ClusterTestCase):
                 self.throw(node.port, noise, 150)
         self.assert_bystander_was_fine(bystander)
 
+    @pytest.mark.timing
     def test_random_bytes_on_the_peer_port_disturb_nobody(self):
         rng = random.Random(2)
 
@@ -188,6 +192,7 @@ class Hostile(ClusterTestCase):
                 self.throw(node.peer_port, noise, 150)
         self.assert_bystander_was_fine(bystander)
 
+    @pytest.mark.timing
     def test_connections_that_say_nothing_or_half_a_request_disturb_nobody(self):
         held = []
         try:
@@ -195,7 +200,7 @@ class Hostile(ClusterTestCase):
                 for node in self.cluster.nodes:
                     for i in range(40):
                         for port in (node.port, node.peer_port):
-                            raw = socket.create_connection((HOST, port), timeout=5)
+                            raw = socket.create_connection((HOST, port), timeout=patience(5))
                             held.append(raw)
                             if i % 2:
                                 raw.sendall(b"*3\r\n$3\r\nSET\r\n$4\r\nha")
@@ -205,6 +210,7 @@ class Hostile(ClusterTestCase):
             for raw in held:
                 raw.close()
 
+    @pytest.mark.timing
     def test_a_thousand_idle_connections_are_served(self):
         soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
         resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, max(soft, 4096)), hard))
@@ -212,7 +218,7 @@ class Hostile(ClusterTestCase):
         try:
             with Bystander(self.leader) as bystander:
                 for _ in range(1000):
-                    idle.append(Connection(self.leader.address, timeout=20))
+                    idle.append(Connection(self.leader.address, timeout=patience(20)))
                 for connection in idle:
                     connection.send("PING")
                 for connection in idle:
@@ -241,6 +247,7 @@ class Hostile(ClusterTestCase):
             for connection in held:
                 connection.close()
 
+    @pytest.mark.timing
     def test_slow_readers_of_big_replies_get_back_pressure_and_lose_nothing(self):
         value = os.urandom(MIB // 2).hex().encode()
         self.assertEqual(self.leader.call("SET", "big", value), "OK")
@@ -266,10 +273,11 @@ class Hostile(ClusterTestCase):
                 connection.close()
         self.assertEqual(self.leader.call("DEL", "big"), 1)
 
+    @pytest.mark.timing
     def test_a_writer_that_never_reads_gets_back_pressure(self):
         before = self.leader.resident_bytes()
         with Bystander(self.leader) as bystander:
-            raw = socket.create_connection(self.leader.address, timeout=5)
+            raw = socket.create_connection(self.leader.address, timeout=patience(5))
             raw.settimeout(1.0)
             sent = 0
             request = b"".join(encode("SET", f"unread:{i % 100}", "x" * 100) for i in range(1000))
@@ -331,7 +339,3 @@ class ClientLimit(ClusterTestCase):
             for connection in held:
                 connection.close()
         until(node.answers, 5, "there is room again")
-
-
-if __name__ == "__main__":
-    main()

@@ -5,8 +5,10 @@ import tempfile
 import unittest
 from pathlib import Path
 
+import pytest
+
 from tests.harness.certificates import Authority
-from tests.harness.cluster import ALWAYS_IO_THREADS, ONE_LEADER, Cluster, main, until
+from tests.harness.cluster import ALWAYS_IO_THREADS, ONE_LEADER, Cluster, until
 from tests.harness.wire import Connection, ConnectionLost
 
 CLIENTS = 16
@@ -26,7 +28,7 @@ def writes_by_thread(node):
 
 
 class IoThreads(unittest.TestCase):
-    @unittest.skipIf(ALWAYS_IO_THREADS in os.environ, "all nodes have I/O threads")
+    @unittest.skipIf(ALWAYS_IO_THREADS in os.environ, "not applicable: all nodes have I/O threads")
     def test_a_default_test_cluster_has_nodes_with_and_without_io_threads_and_each_can_lead(self):
         cluster = self.enterContext(Cluster(3, ONE_LEADER))
         self.assertEqual([node.info("server")["io_threads_active"] for node in cluster.nodes], ["1", "0", "1"])
@@ -36,6 +38,7 @@ class IoThreads(unittest.TestCase):
             until(lambda node=node: cluster.wait_leader() is node, 10, f"{node} leads")
             self.assertEqual(node.call("INCR", "leaders"), count)
 
+    @pytest.mark.quick
     def test_plain_and_tls_clients_are_served_by_all_threads_until_the_node_stops(self):
         authority = Authority(self.enterContext(tempfile.TemporaryDirectory()))
         flags = [*authority.server_flags(authority.issue("node"), "allow"), *ONE_LEADER, "--io_threads=3"]
@@ -70,7 +73,3 @@ class IoThreads(unittest.TestCase):
         for client in clients:
             with self.assertRaises(ConnectionLost):
                 client.read()
-
-
-if __name__ == "__main__":
-    main()

@@ -9,7 +9,7 @@ import time
 import unittest
 
 from tests.harness.certificates import Authority
-from tests.harness.cluster import ALWAYS_IO_THREADS, ONE_LEADER, TIME_FACTOR, Cluster, main, until
+from tests.harness.cluster import ALWAYS_IO_THREADS, ONE_LEADER, SANITIZED, TIME_FACTOR, Cluster, patience, until
 from tests.harness.wire import Connection, encode
 
 LIMIT = 32 << 20
@@ -32,7 +32,7 @@ class AnyPath:
         assert cluster.call("SET", "value", VALUE) == "OK"
 
     def connect_as_stranger(self, tls=None):
-        return self.enterContext(Connection((self.entry.host, self.entry.single_port), 20 * TIME_FACTOR, tls))
+        return self.enterContext(Connection((self.entry.host, self.entry.single_port), patience(20), tls))
 
     def connect(self, tls=None, receive_buffer=64 << 10):
         client = self.connect_as_stranger(tls)
@@ -110,7 +110,7 @@ class AnyPath:
         self.assertIn("'maxmemory-clients'", str(client.call("COMMAND", "DOCS", *["client"] * 10_000))[:200])
         self.assertEqual(client.call("PING"), "PONG")
 
-    @unittest.skipIf(TIME_FACTOR != 1, "only jemalloc tells what OpenSSL allocates")
+    @unittest.skipIf(SANITIZED, "not applicable: only jemalloc tells what OpenSSL allocates")
     def test_an_incomplete_tls_record_is_counted(self):
         def counted():
             return int(self.leader.info("memory")["mem_clients_normal"])
@@ -136,7 +136,7 @@ class AnyPath:
             return sent_mib[-1] == sent_mib[-2]
 
         until(has_stalled, 60, "no more replies are sent", pause=0.5)
-        if TIME_FACTOR == 1:  # sanitizers keep freed memory
+        if not SANITIZED:  # sanitizers keep freed memory
             self.assertLess(self.entry.resident_bytes() - before, 3 * LIMIT)
 
     def test_a_slow_client_gets_its_last_reply_after_quit(self):
@@ -161,7 +161,7 @@ class AnyPath:
             self.assertEqual(received, 5 * len(b"$2000000\r\n" + VALUE + b"\r\n") + len(last))
 
 
-@unittest.skipIf(ALWAYS_IO_THREADS in os.environ, "all nodes have I/O threads")
+@unittest.skipIf(ALWAYS_IO_THREADS in os.environ, "not applicable: all nodes have I/O threads")
 class MainThread(AnyPath, unittest.TestCase):
     LEADER, ENTRY = 2, 2
 
@@ -172,7 +172,3 @@ class IoThread(AnyPath, unittest.TestCase):
 
 class Proxy(AnyPath, unittest.TestCase):
     LEADER, ENTRY = 2, 1
-
-
-if __name__ == "__main__":
-    main()

@@ -7,7 +7,7 @@ from contextlib import closing
 
 from tests.harness import recipes
 from tests.harness.beside_redis import start_redis
-from tests.harness.cluster import HOST, ONE_LEADER, ClusterTestCase, main, until
+from tests.harness.cluster import HOST, ONE_LEADER, ClusterTestCase, until
 
 
 class Run:
@@ -114,7 +114,3 @@ class ThroughAFailover(AllRecipes, ClusterTestCase):
         self.addCleanup(leader.start)
         self.cluster.wait_leader(30)
         run.advance()
-
-
-if __name__ == "__main__":
-    main()

@@ -5,7 +5,7 @@ import pathlib
 import time
 import unittest
 
-from tests.harness.cluster import HOST, ONE_LEADER, TIME_FACTOR, Cluster, ClusterTestCase, main, until
+from tests.harness.cluster import HOST, ONE_LEADER, TIME_FACTOR, Cluster, ClusterTestCase, until
 from tests.harness.wire import Connection, ConnectionLost, ErrorReply
 
 ALL = ("~*", "&*", "+@all")
@@ -179,7 +179,3 @@ class NodeThatIsBehind(unittest.TestCase):
             self.assertEqual(added.returncode, 0, added.stdout + added.stderr)
             self.assertTrue(early.closed_within(PATIENCE_S))
         self.assertEqual(new.call("CONFIG", "SET", "acllog-max-len", 7), "OK")
-
-
-if __name__ == "__main__":
-    main()

@@ -10,13 +10,13 @@ import unittest
 import redis
 
 from tests.harness.certificates import Authority
-from tests.harness.cluster import CLI, HOST, TIME_FACTOR, Cluster, main, until
+from tests.harness.cluster import CLI, HOST, Cluster, patience, until
 from tests.harness.node_clients import install_node_clients
 
 
 def output_of(*command, **more):
     pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
-    return subprocess.run(command, timeout=120 * TIME_FACTOR, **pipes, **more).stdout
+    return subprocess.run(command, timeout=patience(120), **pipes, **more).stdout
 
 
 def counts(client):
@@ -72,7 +72,3 @@ class Secure(unittest.TestCase):
             ciphers = re.findall(r"^(?:Preferred|Accepted) +\S+ +\d+ bits +(\S+)", report, re.MULTILINE)
             self.assertTrue(ciphers and all(re.match(r"(TLS_|ECDHE-).*(GCM|CHACHA20)", name) for name in ciphers), report)
             self.assertNotRegex(report, r"(?<!not) vulnerable|Compression enabled|Insecure")
-
-
-if __name__ == "__main__":
-    main()

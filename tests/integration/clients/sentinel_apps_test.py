@@ -5,9 +5,13 @@ import os
 import re
 import unittest
 
+import pytest
+
 from tests.compat.apps import apps
-from tests.harness.cluster import TIME_FACTOR, main
+from tests.harness.cluster import TIME_FACTOR
 from tests.harness.node_clients import install_node_packages
+
+pytestmark = [pytest.mark.long, pytest.mark.timing]
 
 # Two seconds are usual. This bound also holds on a loaded machine.
 PAUSE_MAX_S = 15
@@ -45,7 +49,3 @@ class SentinelApps(unittest.TestCase):
 
     def test_celery(self):
         self.check("celery")
-
-
-if __name__ == "__main__":
-    main()

@@ -5,11 +5,12 @@ import socket
 import time
 import unittest
 
+import pytest
 import redis
 from redis.sentinel import MasterNotFoundError, Sentinel
 
 from tests.harness.beside_redis import start_redis
-from tests.harness.cluster import HOST, ONE_LEADER, TIME_FACTOR, Cluster, ClusterTestCase, main, until
+from tests.harness.cluster import HOST, ONE_LEADER, TIME_FACTOR, Cluster, ClusterTestCase, patience, until
 from tests.harness.wire import Connection, encode
 
 NAME = "mymaster"
@@ -17,7 +18,7 @@ PASSWORD = "open-sesame"
 
 
 def connect(node):
-    return Connection(node.sentinel_address, 20 * TIME_FACTOR)
+    return Connection(node.sentinel_address, patience(20))
 
 
 def ask(node, *args):
@@ -76,7 +77,7 @@ class Replies(ClusterTestCase):
             f"sentinel known-replica {NAME} {HOST} 1\n"
             f"sentinel known-sentinel {NAME} {HOST} 2 {'a' * 40}\n"
         )
-        return Connection((HOST, start_redis(self, ["--sentinel"], config)), 20 * TIME_FACTOR)
+        return Connection((HOST, start_redis(self, ["--sentinel"], config)), patience(20))
 
     def test_they_are_those_of_a_real_sentinel(self):
         same_bytes = (
@@ -167,6 +168,7 @@ class Roles(ClusterTestCase):
 
 
 class NodeFailures(unittest.TestCase):
+    @pytest.mark.quick
     def test_redis_py_goes_on_and_loses_nothing_until_the_quorum_is_lost(self):
         with Cluster(3, sentinel=True) as cluster:
             leader = wait_acquainted(cluster)
@@ -256,7 +258,3 @@ class Strangers(unittest.TestCase):
             totals = [answered(user) for _ in range(20)]
         steps = [after - before for before, after in zip(totals, totals[1:])]
         self.assertLess(min(step for step in steps if step > 100_000), 1 << 20)
-
-
-if __name__ == "__main__":
-    main()

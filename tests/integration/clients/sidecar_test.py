@@ -11,8 +11,10 @@ import tempfile
 import threading
 import unittest
 
+import pytest
+
 from tests.harness.certificates import Authority
-from tests.harness.cluster import ROOT, TIME_FACTOR, Cluster, ClusterTestCase, main, until
+from tests.harness.cluster import ROOT, TIME_FACTOR, Cluster, ClusterTestCase, patience, until
 from tests.harness.ports import HOST, free_port_base
 from tests.harness.sidecar import Sidecar
 from tests.harness.wire import ConnectionLost, encode
@@ -23,6 +25,8 @@ def wait_blocked(node, count):
 
 
 class Failovers(unittest.TestCase):
+    @pytest.mark.quick
+    @pytest.mark.production_timeouts
     def test_clients_notice_no_transfer_crash_or_freeze(self):
         with Cluster(3, single=True) as cluster, contextlib.ExitStack() as stack:
             # Even a follower's standalone port is enough to discover the members.
@@ -169,7 +173,7 @@ class OneNode(ClusterTestCase):
             self.assertTrue(worker.closed_within(5))
         self.assertEqual(self.proxy.get("/readyz")[0], 503)
         self.assertEqual(self.client.call("EXEC"), [1])
-        self.assertEqual(self.proxy.process.wait(20), 0)
+        self.assertEqual(self.proxy.process.wait(patience(20)), 0)
         self.assertEqual((self.sessions(), os.path.exists(self.path)), ([], False))
 
     def test_a_shutdown_lets_a_pipeline_finish(self):
@@ -180,7 +184,7 @@ class OneNode(ClusterTestCase):
         until(lambda: self.proxy.get("/readyz")[0] == 503, 10, "the proxy is shutting down")
         self.node.call("CLIENT", "UNPAUSE")
         self.assertEqual([self.client.read() for _ in range(2000)], list(range(1, 2001)))
-        self.assertEqual(self.proxy.process.wait(20), 0)
+        self.assertEqual(self.proxy.process.wait(patience(20)), 0)
 
     def test_only_the_socket_of_a_dead_proxy_is_replaced(self):
         self.assertIn("Address already in use", self.cluster.run_cli("proxy", "--listen", self.path).stderr)
@@ -235,7 +239,3 @@ class Access(unittest.TestCase):
                 cluster.call("CLIENT", "KILL", "USER", "app")
                 self.assertTrue(client.call("GETDEL", "app:k") == value)
                 self.assertRegex(client.call("GET", "other"), "^NOPERM")
-
-
-if __name__ == "__main__":
-    main()

@@ -14,10 +14,11 @@ import unittest
 import urllib.error
 import urllib.request
 
+import pytest
 import redis
 
 from tests.harness.certificates import Authority, Pair, openssl
-from tests.harness.cluster import BUILD_DIR, CLI, HOST, ONE_LEADER, SCRIPTS, SERVER, TIME_FACTOR, Cluster, ClusterTestCase, main, until
+from tests.harness.cluster import BUILD_DIR, CLI, HOST, ONE_LEADER, SCRIPTS, SERVER, TIME_FACTOR, Cluster, ClusterTestCase, patience, until
 from tests.harness.ports import free_port_base
 from tests.harness.wire import Connection, encode
 
@@ -25,20 +26,23 @@ from tests.harness.wire import Connection, encode
 def setUpModule():
     global HOME, CA, NODE, CLIENT
     HOME = tempfile.mkdtemp(prefix="raftkv-tls-")
-    unittest.addModuleCleanup(shutil.rmtree, HOME)
     CA = Authority(HOME)
     NODE, CLIENT = CA.issue("node"), CA.issue("client")
 
 
+def tearDownModule():
+    shutil.rmtree(HOME)
+
+
 def run(*args, **more):
-    done = subprocess.run(args, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=60 * TIME_FACTOR, **more)
+    done = subprocess.run(args, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=patience(60), **more)
     return done.returncode, done.stdout
 
 
 def get(node, path, context=None):
     url = f"{'https' if context else 'http'}://{HOST}:{node.http_port}{path}"
     try:
-        with urllib.request.urlopen(url, timeout=10 * TIME_FACTOR, context=context) as response:
+        with urllib.request.urlopen(url, timeout=patience(10), context=context) as response:
             return response.status, response.read().decode()
     except urllib.error.HTTPError as error:
         return error.code, error.read().decode()
@@ -69,7 +73,7 @@ class Required(ClusterTestCase):
         super().setUpClass()
 
     def single(self, node):
-        return Connection((HOST, node.single_port), 20 * TIME_FACTOR, self.TLS)
+        return Connection((HOST, node.single_port), patience(20), self.TLS)
 
     def test_a_held_back_pipeline_goes_on_although_the_socket_is_silent(self):
         for node in (self.cluster.wait_leader(), self.cluster.followers()[0]):
@@ -93,7 +97,7 @@ class Required(ClusterTestCase):
         for setting, user in (("CN", b"app"), ("off", b"default")):
             self.assertEqual(leader.call("CONFIG", "SET", "tls-auth-clients-user", setting), "OK")
             for port in (leader.port, leader.single_port, follower.single_port):
-                with Connection((HOST, port), 20 * TIME_FACTOR, named) as connection:
+                with Connection((HOST, port), patience(20), named) as connection:
                     self.assertEqual(connection.call("ACL", "WHOAMI"), user)
             self.assertEqual(leader.call("ACL", "WHOAMI"), b"default")
 
@@ -110,6 +114,7 @@ class Required(ClusterTestCase):
             connection.send_raw(encode("GET", "large") * 3 + encode("DEL", "large"))
             self.assertTrue([connection.read() for _ in range(4)] == [value, value, value, 1])
 
+    @pytest.mark.quick
     def test_redis_cli_redis_py_and_raftkv_cli_work_through_a_kill_of_the_leader(self):
         leader, follower = self.cluster.wait_leader(), self.cluster.followers()[0]
         files = {"ssl_ca_certs": CA.cert, "ssl_certfile": CLIENT.cert, "ssl_keyfile": CLIENT.key}
@@ -192,7 +197,7 @@ class Required(ClusterTestCase):
         incoming, outgoing, node = ssl.MemoryBIO(), ssl.MemoryBIO(), self.cluster.followers()[0]
         self.assertRaises(ssl.SSLWantReadError, self.TLS.wrap_bio(incoming, outgoing, server_hostname=HOST).do_handshake)
         with socket.socket() as client:
-            client.settimeout(20 * TIME_FACTOR)
+            client.settimeout(patience(20))
             client.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)  # the hello and the end arrive in one packet
             client.connect(node.address)
             client.sendall(outgoing.read())
@@ -204,7 +209,7 @@ class Required(ClusterTestCase):
         self.addCleanup(weak.call, "CONFIG", "SET", "tls", "require", "tls-auth-clients", "yes")
         self.assertEqual(weak.call("CONFIG", "SET", "tls", "allow", "tls-auth-clients", "optional"), "OK")
         for context, reply in ((None, "DENIED the leader requires TLS"), (anonymous, "requires a client certificate"), (self.TLS, "PONG")):
-            with Connection((HOST, weak.single_port), 20 * TIME_FACTOR, context) as connection:
+            with Connection((HOST, weak.single_port), patience(20), context) as connection:
                 self.assertIn(reply, connection.call("PING"))
         until(lambda: "setting tls differs" in cli(weak, "doctor", *CA.cli_flags(CLIENT))[1], 20, "a finding", pause=0.1)
 
@@ -324,6 +329,7 @@ class SwitchToTls(unittest.TestCase):
             until(lambda: metric(node, "tls_plain_clients") == 0, 10, "no client has plain text")
 
 
+@pytest.mark.timing
 class ManyHandshakes(unittest.TestCase):
     CLIENTS = 200  # more than a port accepts in a turn, or the proxy passes on at a time
 
@@ -361,6 +367,7 @@ class ManyHandshakes(unittest.TestCase):
 
 
 class Strangers(unittest.TestCase):
+    @pytest.mark.timing
     def test_unfinished_handshakes_take_little_memory_and_keep_no_client_out(self):
         hello = ssl.MemoryBIO()
         with self.assertRaises(ssl.SSLWantReadError):
@@ -391,7 +398,7 @@ class Strangers(unittest.TestCase):
             return b"".join(b"\x16\3\3" + vector(2, message[i : i + record_bytes]) for i in range(0, len(message), record_bytes))
 
         def is_answered(second_hello):
-            with socket.create_connection(node.address, timeout=20) as client:
+            with socket.create_connection(node.address, timeout=patience(20)) as client:
                 client.sendall(hello(b"", 1))
                 self.assertEqual(client.recv(4096)[:1], b"\x16")
                 with contextlib.suppress(ConnectionError):
@@ -442,6 +449,7 @@ class Capture(unittest.TestCase):
                     sent += "".join(line for line in file if "<TCP:" in line)
         return [word for word in self.WORDS if word in sent]
 
+    @pytest.mark.quick
     def test_no_key_value_or_password_crosses_the_network(self):
         if run("strace", "-o/dev/null", "true")[0] != 0:
             self.skipTest("this user may not trace processes")
@@ -461,7 +469,3 @@ class StartScript(unittest.TestCase):
         self.assertEqual(run(*line.split(), "SET", "k", "v"), (0, "OK\n"))
         code, text = run(f"{SCRIPTS}/demo.sh", "--dir", home, **more)
         self.assertEqual(code, 0, text)
-
-
-if __name__ == "__main__":
-    main()

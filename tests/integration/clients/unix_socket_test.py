@@ -8,7 +8,7 @@ import unittest
 
 import redis
 
-from tests.harness.cluster import ONE_LEADER, TIME_FACTOR, Cluster, main
+from tests.harness.cluster import ONE_LEADER, TIME_FACTOR, Cluster, patience
 from tests.harness.wire import Connection
 
 
@@ -52,7 +52,7 @@ class UnixSocket(unittest.TestCase):
             def error_of_second_node(path):
                 other = Cluster(1, [f"--unixsocket={path}"])
                 self.addCleanup(other.close)
-                ended = subprocess.run(other.nodes[0].arguments(), capture_output=True, text=True, timeout=60)
+                ended = subprocess.run(other.nodes[0].arguments(), capture_output=True, text=True, timeout=patience(60))
                 self.assertEqual(ended.returncode, 1)
                 return ended.stderr
 
@@ -70,7 +70,3 @@ class UnixSocket(unittest.TestCase):
             self.assertTrue(redis.Redis(unix_socket_path=node.path).ping())
             self.assertEqual(node.terminate(), 0)
             self.assertFalse(os.path.exists(node.path))
-
-
-if __name__ == "__main__":
-    main()

@@ -12,16 +12,18 @@ import unittest
 import urllib.error
 import urllib.request
 
+import pytest
+
 from tests.harness.any_command import GROUPS_OF_KEYS, Calls, read_commands
 from tests.harness.beside_redis import rounds, seeds
-from tests.harness.cluster import CLI, HOST, ONE_LEADER, ROOT, TIME_FACTOR, Cluster, ClusterTestCase, main, until
+from tests.harness.cluster import CLI, HOST, ONE_LEADER, ROOT, TIME_FACTOR, Cluster, ClusterTestCase, patience, until
 from tests.harness.wire import Connection, ConnectionLost, ErrorReply
 
 ALL = ("~*", "&*", "+@all")
 
 
 def login(address, *credentials):
-    connection = Connection(address, 20 * TIME_FACTOR)
+    connection = Connection(address, patience(20))
     reply = connection.call("AUTH", *credentials)
     if reply != "OK":
         connection.close()
@@ -30,7 +32,7 @@ def login(address, *credentials):
 
 
 def anonymous(node, *command):
-    with Connection(node.address, 20 * TIME_FACTOR) as connection:
+    with Connection(node.address, patience(20)) as connection:
         return connection.call(*command)
 
 
@@ -43,7 +45,7 @@ def http_status(node, path, credentials=None):
     headers = {"Authorization": "Basic " + base64.b64encode(credentials.encode()).decode()} if credentials else {}
     request = urllib.request.Request(f"http://{HOST}:{node.http_port}{path}", headers=headers)
     try:
-        with urllib.request.urlopen(request, timeout=20 * TIME_FACTOR) as response:
+        with urllib.request.urlopen(request, timeout=patience(20)) as response:
             return response.status
     except urllib.error.HTTPError as error:
         with error:
@@ -51,7 +53,7 @@ def http_status(node, path, credentials=None):
 
 
 def audit_trail(node):
-    lines = pathlib.Path(node.log_path).read_text().splitlines()
+    lines = node.log_text().splitlines()
     return "\n".join(line for line in lines if re.match(r"\S+ \S+ +\d+ audit:", line))
 
 
@@ -81,6 +83,7 @@ class AccessControl(ClusterTestCase):
         self.assertEqual(self.leader.call("ACL", "SETUSER", name, "reset", "on", f">{name}-sesame", *rules), "OK")
         return name, f"{name}-sesame"
 
+    @pytest.mark.quick
     def test_a_user_takes_effect_at_once_on_all_ports_and_its_deletion_closes_its_connections(self):
         credentials = self.set_user("app", "~app:*", "+@all", "-@admin")
         addresses = [address for node in self.cluster.nodes for address in (node.address, (HOST, node.single_port))]
@@ -205,7 +208,7 @@ class AccessControl(ClusterTestCase):
         forged = "I1227 10:00:00.000000 1 audit:1] User alice"
         self.leader.call("EVAL", "for i = 1, 5000 do redis.log(redis.LOG_WARNING, ARGV[1]) end", 0, f"\n{forged}\r{forged}\x85{forged}")
         self.assertNotIn("alice", audit_trail(self.leader))
-        self.assertIn(pathlib.Path(self.leader.log_path).read_text().count("script: "), range(1, 1000))
+        self.assertIn(self.leader.log_text().count("script: "), range(1, 1000))
 
     def test_the_files_of_a_node_are_private(self):
         self.leader.call("SAVE")
@@ -228,10 +231,10 @@ class AccessControl(ClusterTestCase):
         credentials = self.set_user("app", *ALL)
         node = self.cluster.followers()[1]
         for address, different in ((node.address, 1), (node.sentinel_address, 300)):
-            with Connection(address, 20 * TIME_FACTOR) as guesser:
+            with Connection(address, patience(20)) as guesser:
                 before = int(node.info("stats")["acl_access_denied_auth"])
                 guesser.socket.sendall(b"".join(b"AUTH app %d\n" % (i % different) for i in range(300)))
-                until(lambda: guesser.read() and int(node.info("stats")["acl_access_denied_auth"]) > before + (32 if different == 1 else 2), 20, "it goes on after a pause")
+                until(lambda: guesser.read().code == "WRONGPASS" and int(node.info("stats")["acl_access_denied_auth"]) > before + (32 if different == 1 else 2), 20, "it goes on after a pause")
                 login(address, *credentials).close()
                 self.assertLess(int(node.info("stats")["acl_access_denied_auth"]), before + 100)
 
@@ -279,7 +282,7 @@ class DocumentedUsers(unittest.TestCase):
 
             def run(user, *words):
                 environment = {**os.environ, "RAFTKV_NODES": f"redis://{user}:p%40ss@{HOST}:{node.port}"}
-                done = subprocess.run([CLI, *words], capture_output=True, text=True, env=environment, timeout=60 * TIME_FACTOR)
+                done = subprocess.run([CLI, *words], capture_output=True, text=True, env=environment, timeout=patience(60))
                 return done.returncode, done.stdout + done.stderr
 
             for call in ("app put app:n 1", "app get app:n", "monitoring status", "monitoring events", f"backup export --out {dump}"):
@@ -385,7 +388,7 @@ class Persistence(unittest.TestCase):
                 node.kill()
                 os.remove(os.path.join(node.data_dir, "users"))
                 node.start().expected_to_end = True
-                self.assertEqual(node.process.wait(20 * TIME_FACTOR), os.EX_CONFIG)
+                self.assertEqual(node.process.wait(patience(20)), os.EX_CONFIG)
                 self.assertIn("line 1: Error in applying operation '+@nothing'", node.log_tail())
 
 
@@ -461,7 +464,3 @@ class AnyCommand(unittest.TestCase):
         while (message := events.read())[3] != b"end":
             key, event = message[2].partition(b"__:")[2], message[3]
             self.assertIn(key[-1:], (b"0", b"1", b"2") if event == b"keymiss" else (b"0", b"1"), message)
-
-
-if __name__ == "__main__":
-    main()

@@ -6,7 +6,7 @@ import time
 import unittest
 
 from tests.harness.archiver import offline
-from tests.harness.cluster import BUILD_DIR, ONE_LEADER, TIME_FACTOR, Cluster, Node, main, until
+from tests.harness.cluster import BUILD_DIR, ONE_LEADER, SANITIZED, Cluster, Node, until
 
 CLOCK = os.path.join(BUILD_DIR, "tests", "chaos", "libchaos_clock.so")
 DAY_S = 86400
@@ -31,7 +31,7 @@ def cluster_with_clocks(*ahead_s):
     return cluster
 
 
-@unittest.skipIf(TIME_FACTOR > 1, "a sanitizer's runtime must be the first library")
+@unittest.skipIf(SANITIZED, "not applicable: a sanitizer's runtime must be the first library")
 class WrongClocks(unittest.TestCase):
     def assert_time_is_right(self, cluster):
         self.assertEqual(cluster.call("SET", "session", "v", "EXAT", int(time.time()) + 3600), "OK")
@@ -98,7 +98,3 @@ class WrongClocks(unittest.TestCase):
             cluster.start()
             self.assert_time_is_right(cluster)
             self.assertAlmostEqual(cluster.call("TTL", "lock"), 570, delta=30)
-
-
-if __name__ == "__main__":
-    main()

@@ -4,9 +4,9 @@ import json
 import unittest
 import urllib.request
 
-from tests.harness.cluster import HOST, TIME_FACTOR, Cluster, main, until
+from tests.harness.cluster import HOST, Cluster, patience, until
 from tests.harness.rdb_payloads import crc64
-from tests.integration.storage.recovery_test import check_everywhere, has_snapshot, log_of, save, write
+from tests.integration.storage.recovery_test import check_everywhere, has_snapshot, save, write
 
 FLAGS = ["--digest_interval_s=1", "--snapshot_entries=50", "--log_tail_entries=10", "--follower_reads=stale"]
 
@@ -26,7 +26,7 @@ def alter(path, old, new):
 
 def events_of(node):
     """What the page of the node lists, one line for each event."""
-    with urllib.request.urlopen(f"http://{HOST}:{node.http_port}/api/events", timeout=10 * TIME_FACTOR) as answer:
+    with urllib.request.urlopen(f"http://{HOST}:{node.http_port}/api/events", timeout=patience(10)) as answer:
         return "\n".join(f"{event['severity']}: {event['text']}" for event in json.load(answer)["events"])
 
 
@@ -72,20 +72,20 @@ class Digests(unittest.TestCase):
             cluster.wait_all()
             written |= write(self, cluster, "later", 5)
             # The node restarts itself at any moment, so it is asked nothing until then.
-            until(lambda: "This node restarted itself" in log_of(wrong), 30, "it is found")
+            until(lambda: "This node restarted itself" in wrong.log_text(), 30, "it is found")
             cluster.wait_all()
             self.assertEqual(wrong.process.pid, pid, "the process starts itself again")
             self.assert_everybody_tells(cluster, wrong)
             until(lambda: wrong.raft()["raft_repairing"] == "0", 20, "it has what it had acknowledged")
             written |= write(self, cluster, "healed", 5)
             check_everywhere(self, cluster, written)
-            text = log_of(wrong)
+            text = wrong.log_text()
             self.assertIn("THIS NODE'S DATA HAS DIVERGED FROM THE OTHER NODES", text)
             self.assertIn("log and snapshots", text)
             for node in cluster.nodes:
                 if node is not wrong:
                     self.assertEqual(digest_fields(node)["raft_digest_mismatches"], "0")
-                    self.assertNotIn("DIVERGED", log_of(node))
+                    self.assertNotIn("DIVERGED", node.log_text())
             # From now on the node agrees with the others. It remembers the difference in later lives, too.
             until(lambda: int(digest_fields(wrong)["raft_digest_checks"]) > 0, 20, "it compares again")
             fields = digest_fields(wrong)
@@ -108,7 +108,3 @@ class Digests(unittest.TestCase):
         listed = cluster.run_cli("events")
         self.assertEqual(listed.stdout.count(other.removeprefix("error: ")), 2, listed)
         self.assertEqual(listed.stdout.count(own.removeprefix("error: ")), 1, listed)
-
-
-if __name__ == "__main__":
-    main()

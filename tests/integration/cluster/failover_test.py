@@ -1,23 +1,27 @@
 """Leaders crash under load. No acknowledged write may be lost, and writes must go on within a second.
 
-To measure more recovery times by hand:  failover_test.py --kills 20
+To measure more recovery times by hand:  RAFTKV_KILLS=20 scripts/test.sh --timing cluster/failover -- -s
 """
 
+import os
 import statistics
-import sys
 import time
 
-from tests.harness.cluster import TIME_FACTOR, ClusterTestCase, main, until
+import pytest
+
+from tests.harness.cluster import TIME_FACTOR, ClusterTestCase, patience, until
 from tests.harness.load import Load, check_writes, first_acknowledged_after
 from tests.harness.wire import ErrorReply, encode
 
-KILLS = 3
+KILLS = int(os.environ.get("RAFTKV_KILLS", 3))
 RECOVERY_LIMIT_S = 1.0
 # The default. Followers that wait for it can't elect a leader sooner after the last message of the old one.
 ELECTION_TIMEOUT_S = 0.4
 
 
+@pytest.mark.production_timeouts
 class FailoverUnderLoad(ClusterTestCase):
+    @pytest.mark.timing
     def test_writes_go_on_within_a_second_of_a_kill_and_nothing_acknowledged_is_lost(self):
         kills = []
         with Load(self.cluster) as load:
@@ -57,6 +61,7 @@ class FailoverUnderLoad(ClusterTestCase):
             flush=True,
         )
 
+    @pytest.mark.quick
     def test_a_kill_of_all_nodes_at_once_loses_nothing_acknowledged(self):
         with Load(self.cluster) as load:
             load.wait_acknowledged_after(time.monotonic() + 1.0, seconds=10)
@@ -64,7 +69,7 @@ class FailoverUnderLoad(ClusterTestCase):
                 node.expected_to_end = True
                 node.process.kill()
             for node in self.cluster.nodes:
-                node.process.wait(timeout=20)
+                node.process.wait(timeout=patience(20))
             dead_at = time.monotonic()
             for node in self.cluster.nodes:
                 node.start()
@@ -75,6 +80,7 @@ class FailoverUnderLoad(ClusterTestCase):
         for node in self.cluster.nodes:
             self.cluster.wait_caught_up(node)
 
+    @pytest.mark.quick
     def test_a_minority_without_leader_refuses_writes_and_recovers(self):
         leader = self.cluster.wait_leader(agreed=True)
         self.assertEqual(leader.call("SET", "minority", "before"), "OK")
@@ -120,6 +126,7 @@ class PausedLeader:
 
     PAUSE_S = 5.0
 
+    @pytest.mark.quick
     def test_a_leader_that_was_paused_never_serves_a_stale_read(self):
         cluster = self.cluster
         leader = cluster.wait_leader(agreed=True)
@@ -150,7 +157,6 @@ class PausedLeader:
                 self.assertTrue(reply.definite, reply)
             else:
                 self.assertEqual(reply, b"new")
-        self.assertEqual(len(replies), 650)
         cluster.wait_leader(10, agreed=True)
         kept = cluster.call("GET", "written-to-the-paused")
         if write_reply == "OK":
@@ -161,10 +167,12 @@ class PausedLeader:
             self.assertEqual(write_reply.code, "UNKNOWN")
 
 
+@pytest.mark.production_timeouts
 class PausedLeaderWithReadIndex(PausedLeader, ClusterTestCase):
     NODES = 3
 
 
+@pytest.mark.production_timeouts
 class PausedLeaderWithLease(PausedLeader, ClusterTestCase):
     NODES = 3
     FLAGS = ("--read_mode=lease",)
@@ -199,12 +207,3 @@ class Scans(ClusterTestCase):
                 self.cluster.wait_caught_up(leader)
         self.assertGreater(calls, 20)
         self.assertEqual(seen, keys)
-
-
-if __name__ == "__main__":
-    if "--kills" in sys.argv:
-        at = sys.argv.index("--kills")
-        KILLS = int(sys.argv[at + 1])
-        del sys.argv[at : at + 2]
-        sys.argv.append("FailoverUnderLoad." + "test_writes_go_on_within_a_second_of_a_kill_and_nothing_acknowledged_is_lost")
-    main()

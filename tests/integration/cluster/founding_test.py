@@ -7,7 +7,7 @@ import unittest
 import urllib.error
 import urllib.request
 
-from tests.harness.cluster import CLI, HOST, PEER_OFFSET, TIME_FACTOR, Cluster, Node, main, until
+from tests.harness.cluster import CLI, HOST, PEER_OFFSET, Cluster, Node, patience, until
 from tests.harness.wire import moved_to
 
 GIVEN_ID = "--shard_id=" + "a" * 40
@@ -48,7 +48,7 @@ def password_flag(cluster):
 
 def readiness(node):
     try:
-        with urllib.request.urlopen(f"http://{HOST}:{node.http_port}/readyz?verbose", timeout=10) as answer:
+        with urllib.request.urlopen(f"http://{HOST}:{node.http_port}/readyz?verbose", timeout=patience(10)) as answer:
             return answer.status, answer.read().decode()
     except urllib.error.HTTPError as error:
         return error.code, error.read().decode()
@@ -100,7 +100,7 @@ class Founding(unittest.TestCase):
             shutil.move(before, two.data_dir)
             start(cluster, [one], cluster.nodes)
             two.join = True
-            self.assertEqual(two.start().process.wait(timeout=30 * TIME_FACTOR), os.EX_CONFIG)
+            self.assertEqual(two.start().process.wait(timeout=patience(30)), os.EX_CONFIG)
             self.assertIn("--cluster instead of --join", two.log_tail())
             two.join = False
             start(cluster, [two], cluster.nodes)
@@ -155,7 +155,7 @@ class EditedFlags(unittest.TestCase):
             start(cluster, [one], [one])
             one.expected_to_end = True
             two.start()
-            self.assertEqual(one.process.wait(timeout=30 * TIME_FACTOR), os.EX_CONFIG)
+            self.assertEqual(one.process.wait(timeout=patience(30)), os.EX_CONFIG)
             self.assertIn("members replace --id 1", one.log_tail())
 
     def test_settings_that_lock_out_the_stored_members_fail_the_start(self):
@@ -168,7 +168,7 @@ class EditedFlags(unittest.TestCase):
             for left_out, said in (("--cluster=", "would listen on the loopback address"), ("--cluster_secret", "requires a cluster secret")):
                 arguments = [one for one in node.arguments() if not one.startswith(left_out)]
                 ended = subprocess.run(
-                    [*arguments, password], capture_output=True, text=True, timeout=30 * TIME_FACTOR
+                    [*arguments, password], capture_output=True, text=True, timeout=patience(30)
                 )
                 self.assertEqual(ended.returncode, os.EX_CONFIG, ended)
                 self.assertIn(said, ended.stderr)
@@ -183,7 +183,7 @@ class EditedFlags(unittest.TestCase):
             def refused():
                 where = ("--client", f"{HOST}:1", "--peer", f"{HOST}:2")
                 command = [CLI, "members", "add", "--nodes", cluster.node_list, "--id", "2", *where, "--deadline", "3"]
-                said = subprocess.run(command, env={"REDISCLI_AUTH": PASSWORD}, capture_output=True, text=True, timeout=60)
+                said = subprocess.run(command, env={"REDISCLI_AUTH": PASSWORD}, capture_output=True, text=True, timeout=patience(60))
                 return "requires a cluster secret" in said.stderr
 
             until(refused, 20, "the addition is refused")
@@ -264,7 +264,7 @@ class Copies(unittest.TestCase):
             until(lambda: dialled() >= 2, 10, f"{original} has connected to both peers")
             copy.start()
             try:
-                self.assertEqual(copy.process.wait(timeout=30 * TIME_FACTOR), os.EX_CONFIG)
+                self.assertEqual(copy.process.wait(timeout=patience(30)), os.EX_CONFIG)
             finally:
                 copy.kill()
             self.assertIn("a copy of the other's data directory", copy.log_tail())
@@ -287,10 +287,6 @@ class Copies(unittest.TestCase):
             for copy in copies:
                 self.addCleanup(copy.start().kill)
             for copy in copies:
-                self.assertEqual(copy.process.wait(timeout=30 * TIME_FACTOR), os.EX_CONFIG)
+                self.assertEqual(copy.process.wait(timeout=patience(30)), os.EX_CONFIG)
                 self.assertNotIn(": connected\n", copy.log_tail(500))
             self.assertEqual(cluster.call("GET", "k"), b"v")
-
-
-if __name__ == "__main__":
-    main()

@@ -9,7 +9,9 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from tests.harness.cluster import HOST, INSTALLED, PATIENCE, TIME_FACTOR, Cluster, die_with_parent, main, until
+import pytest
+
+from tests.harness.cluster import HOST, INSTALLED, Cluster, die_with_parent, patience, timeout_flags, until
 from tests.harness.pages import blocks_of, filled
 from tests.harness.shards import ShardedCluster
 
@@ -17,6 +19,7 @@ UNSHARE = ["unshare", "--map-root-user", "--net"]
 ENVIRONMENT = {**os.environ, "PATH": f"{INSTALLED}:{os.environ['PATH']}:/usr/sbin", "REDISCLI_AUTH": "PASSWORD"}
 
 
+@pytest.mark.quick
 class Page(unittest.TestCase):
     def setUp(self):
         if subprocess.run([*UNSHARE, "ip", "link", "add", "type", "veth"], env=ENVIRONMENT, capture_output=True).returncode:
@@ -45,12 +48,12 @@ class Page(unittest.TestCase):
         return [*self.enter(number), "bash", "-ec", filled(text, {"/var/lib/redis": f"{self.home}/{number}", "/etc/raftkv": self.home})]
 
     def shell(self, number, text, code=0):
-        done = subprocess.run(self.command(number, text), env=ENVIRONMENT, capture_output=True, text=True, timeout=60 * TIME_FACTOR)
+        done = subprocess.run(self.command(number, text), env=ENVIRONMENT, capture_output=True, text=True, timeout=patience(60))
         self.assertEqual(done.returncode, code, done)
         return done.stdout + done.stderr
 
     def start(self, number, text):
-        return self.spawn(self.command(number, " ".join(["exec", text.strip(), *PATIENCE])))
+        return self.spawn(self.command(number, " ".join(["exec", text.strip(), *timeout_flags()])))
 
     def await_reply(self, number, command, reply):
         until(lambda: self.shell(3, f"redis-cli -h 10.0.0.{number} {command} || true").strip() == reply, 30, command, pause=0.1)
@@ -66,7 +69,7 @@ class Page(unittest.TestCase):
         self.await_reply(1, "SET before 1", "OK")
         self.shell(1, secret)
         first.terminate()
-        first.wait(30 * TIME_FACTOR)
+        first.wait(patience(30))
         first = self.start(1, restart)
         self.await_reply(1, "GET before", "1")
         self.assertIn("members update --id 1", self.shell(2, export + add, code=1))
@@ -89,7 +92,8 @@ class Page(unittest.TestCase):
         self.shell(1, "rm -r /var/lib/redis/raftkv-data")
         self.start(1, rejoin)
         until(lambda: "17001" in self.shell(1, "ss -ltn"), 30, "the empty node listens", pause=0.1)
-        self.assertNotIn("OK", self.shell(1, "redis-cli SET after 3 || true"))
+        self.assertRegex(self.shell(1, "redis-cli SET after 3", code=1), "closed the connection|reset by peer")
+        self.await_reply(2, "GET after", "2")
 
 
 class Addresses(unittest.TestCase):
@@ -111,7 +115,3 @@ class Addresses(unittest.TestCase):
             self.assertEqual(node.call("RAFT.MEMBERS", "UPDATE", 1, sharded.address_of(2), "198.51.100.2:17001"), "OK")
             for verb in ("add", sharded.address_of(2)), ("create", sharded.address_of(1), sharded.address_of(2)):
                 self.assertIn("members update --id 1", sharded.run_cli("shards", *verb).stderr)
-
-
-if __name__ == "__main__":
-    main()

@@ -4,7 +4,7 @@ import os
 import subprocess
 import unittest
 
-from tests.harness.cluster import TIME_FACTOR, Cluster, main, until
+from tests.harness.cluster import Cluster, patience, until
 
 UNSHARE = ["unshare", "--map-root-user", "--mount"]
 
@@ -31,7 +31,7 @@ class OwnNameIsLoopback(unittest.TestCase):
 
     def test_it_is_refused_with_a_member_on_another_machine(self):
         node = self.start_kv1("198.51.100.2")
-        self.assertEqual(node.process.wait(20 * TIME_FACTOR), os.EX_CONFIG)
+        self.assertEqual(node.process.wait(patience(20)), os.EX_CONFIG)
         for words in (f"127.0.1.1:{node.peer_port} (kv1)", "node 2 at kv2", "--peer_listen", "/etc/hosts"):
             self.assertIn(words, node.log_tail())
         self.assertFalse(os.path.exists(node.data_dir))
@@ -40,7 +40,3 @@ class OwnNameIsLoopback(unittest.TestCase):
         node = self.start_kv1("127.0.1.2")
         until(lambda: "kv1 resolves to the loopback address 127.0.1.1" in node.log_tail(100), 20, "the warning")
         self.assertIn(f"serves clients on 127.0.1.1:{node.port} (kv1)", node.log_tail(100))
-
-
-if __name__ == "__main__":
-    main()

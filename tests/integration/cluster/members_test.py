@@ -6,7 +6,7 @@ import shutil
 import time
 import unittest
 
-from tests.harness.cluster import HOST, ONE_LEADER, PEER_OFFSET, Cluster, main, until
+from tests.harness.cluster import HOST, ONE_LEADER, PEER_OFFSET, Cluster, until
 from tests.harness.load import Bench, Load, check_writes
 from tests.harness.wire import ErrorReply, encode
 
@@ -317,7 +317,3 @@ class FollowerReads(unittest.TestCase):
                 reply = reader.call("GET", "x")
                 self.assertIsInstance(reply, ErrorReply)
                 self.assertTrue(reply.definite, reply)
-
-
-if __name__ == "__main__":
-    main()

@@ -9,7 +9,7 @@ import unittest
 import urllib.request
 
 from tests.harness.certificates import Authority
-from tests.harness.cluster import HOST, PATIENCE, SERVER, Node, main, until
+from tests.harness.cluster import HOST, SERVER, Node, patience, timeout_flags, until
 from tests.harness.wire import ConnectionLost
 from tests.integration.cluster.founding_test import PASSWORD, Unstarted
 from tests.integration.cluster.host_names_test import UNSHARE
@@ -28,7 +28,7 @@ class NamedNode(Node):
             f"--bootstrap={self.cluster.bootstrap}",
             f"--cluster_secret_file={self.cluster.secret_file}",
             f"--data_dir={self.data_dir}",
-            *PATIENCE,
+            *timeout_flags(),
             *self.cluster.flags,
             *self.flags,
         ]
@@ -40,7 +40,7 @@ class NamedNode(Node):
     def status(self, path):
         """Of a health check, which needs no TLS."""
         try:
-            return urllib.request.urlopen(f"http://{HOST}:{self.http_port}{path}", timeout=10).status
+            return urllib.request.urlopen(f"http://{HOST}:{self.http_port}{path}", timeout=patience(10)).status
         except OSError as error:
             return getattr(error, "code", None)
 
@@ -144,7 +144,7 @@ class NamedNodes(unittest.TestCase):
 
             three.kill()
             forced = [*three.arguments(), "--force_new_cluster", "--yes_i_accept_data_loss"]
-            self.assertIn("usual settings", subprocess.run(forced, capture_output=True, text=True, timeout=60).stdout)
+            self.assertIn("usual settings", subprocess.run(forced, capture_output=True, text=True, timeout=patience(60)).stdout)
             cluster.run(cluster.nodes)
             self.assertEqual(cluster.call("GET", "precious"), b"1")
 
@@ -255,7 +255,3 @@ class NamedNodes(unittest.TestCase):
             for node in cluster.nodes:
                 node.says("Members as of log entry 0 (stable): 1 voter")
                 until(lambda node=node: node.status("/readyz") == 200, 20, f"{node} is ready")
-
-
-if __name__ == "__main__":
-    main()

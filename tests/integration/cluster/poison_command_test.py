@@ -7,7 +7,7 @@ import unittest
 from pathlib import Path
 
 from tests.harness.certificates import Authority
-from tests.harness.cluster import TIME_FACTOR, Cluster, die_with_parent, main, until
+from tests.harness.cluster import SANITIZED, Cluster, die_with_parent, until
 from tests.harness.wire import ConnectionLost
 
 MIB = 1 << 20
@@ -46,17 +46,12 @@ def make_cluster():
     return cluster
 
 
-def log_of(node):
-    with open(node.log_path, encoding="utf-8", errors="replace") as log:
-        return log.read()
-
-
 def find_command(node, flag):
-    told = re.search(rf"CRASHED \d+ TIMES WHILE APPLYING command \d of entry \d+ \(SETRANGE\).*--skip_command=({flag});", log_of(node))
+    told = re.search(rf"CRASHED \d+ TIMES WHILE APPLYING command \d of entry \d+ \(SETRANGE\).*--skip_command=({flag});", node.log_text())
     return told and told.group(1)
 
 
-@unittest.skipIf(TIME_FACTOR > 1, "a sanitizer does not bear a limit of the address space")
+@unittest.skipIf(SANITIZED, "not applicable: a sanitizer does not bear a limit of the address space")
 class PoisonCommandRecovery(unittest.TestCase):
     def keep_running(self, nodes, condition, what):
         """Restarts nodes that have ended, as a service manager does, until the condition holds."""
@@ -143,8 +138,4 @@ class PoisonCommandRecovery(unittest.TestCase):
                 node.at_birth = die_with_parent  # now the nodes have enough memory, but must still skip it
             self.expect_data(cluster, 300_000_001)
             # One of the two may never have ended in this command. Then it has applied it like any other.
-            self.assertTrue(any("applied command 2 of entry" in log_of(node) for node in small))
-
-
-if __name__ == "__main__":
-    main()
+            self.assertTrue(any("applied command 2 of entry" in node.log_text() for node in small))

@@ -2,7 +2,7 @@
 
 import unittest
 
-from tests.harness.cluster import HOST, Cluster, main, until
+from tests.harness.cluster import HOST, Cluster, until
 from tests.harness.load import Load, check_writes
 from tests.harness.wire import Connection
 
@@ -24,7 +24,3 @@ class Priority(unittest.TestCase):
             check_writes(self, cluster, records)
             preferred.kill()
             self.assertEqual(cluster.call("SET", "k", "v"), "OK", "the others lead without it")
-
-
-if __name__ == "__main__":
-    main()

@@ -1,7 +1,11 @@
 """The planned operations that safe_point_test.py leaves out also close connections at a safe point."""
 
-from tests.harness.cluster import TIME_FACTOR, main, until
+import pytest
+
+from tests.harness.cluster import TIME_FACTOR, until
 from tests.harness.safe_point import SafePointCase
+
+pytestmark = pytest.mark.long
 
 
 class OtherOperations(SafePointCase):
@@ -14,6 +18,7 @@ class OtherOperations(SafePointCase):
         self.check_everywhere(lambda: self.follower.call("CONFIG", "SET", "leader_priority", 100))
         self.assertIs(self.cluster.wait_leader(), self.follower)
 
+    @pytest.mark.ci
     def test_the_leader_stops(self):
         self.start()
         self.assertEqual(self.check_everywhere(self.leader.terminate), 0)
@@ -31,6 +36,7 @@ class OtherOperations(SafePointCase):
         self.start(nodes=1)
         self.assertEqual(self.check([self.leader.single_port, self.leader.port], self.leader.terminate), 0)
 
+    @pytest.mark.ci
     def test_the_leader_is_removed(self):
         self.start()
         self.assertEqual(self.check_everywhere(lambda: self.cluster.call("RAFT.MEMBERS", "REMOVE", self.leader.id)), "OK")
@@ -39,7 +45,3 @@ class OtherOperations(SafePointCase):
         self.start()
         remove = ("RAFT.MEMBERS", "REMOVE", self.follower.id)
         self.assertEqual(self.check([self.follower.single_port], lambda: self.leader.call(*remove)), "OK")
-
-
-if __name__ == "__main__":
-    main()

@@ -3,8 +3,10 @@
 import tempfile
 import time
 
+import pytest
+
 from tests.harness.certificates import Authority
-from tests.harness.cluster import main, until
+from tests.harness.cluster import until
 from tests.harness.safe_point import TIMEOUT_S, SafePointCase
 from tests.harness.sidecar import Sidecar
 
@@ -22,6 +24,7 @@ class PlannedWork(SafePointCase):
         self.assertEqual(self.check([self.follower.single_port], self.follower.terminate), 0)
         self.assertEqual(bystander.call("PING"), "PONG")
 
+    @pytest.mark.timing
     def test_idle_blocked_and_subscribed_clients_are_not_waited_for(self):
         self.start()
         idle, blocked, subscribed, operator = (self.connect(self.follower.single_port) for _ in range(4))
@@ -65,7 +68,3 @@ class PlannedWork(SafePointCase):
                 sentinel.send("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster")
             self.assertEqual([int(sentinel.read()[1]) for sentinel in sentinels], [successor.single_port] * 3)
             self.assertEqual(result.result(), "OK")
-
-
-if __name__ == "__main__":
-    main()

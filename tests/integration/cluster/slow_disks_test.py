@@ -5,8 +5,10 @@ import tempfile
 import threading
 import unittest
 
+import pytest
+
 from tests.chaos.chaos_cluster import ChaosCluster, Proxy
-from tests.harness.cluster import TIME_FACTOR, main, until
+from tests.harness.cluster import TIME_FACTOR, until
 from tests.harness.wire import ConnectionLost
 
 
@@ -46,6 +48,7 @@ def serves(cluster):
     return False
 
 
+@pytest.mark.production_timeouts
 class SlowDisks(unittest.TestCase):
     def test_leadership_moves_on_request_and_after_a_crash(self):
         with faulty_cluster() as cluster, repeating(lambda: serves(cluster), 0.02):
@@ -58,7 +61,3 @@ class SlowDisks(unittest.TestCase):
             target.kill()
             until(lambda: serves(cluster), 20, "the survivors serve")
             self.assertEqual(cluster.call("GET", "before"), b"1")
-
-
-if __name__ == "__main__":
-    main()

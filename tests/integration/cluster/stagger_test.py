@@ -4,7 +4,7 @@ import glob
 import os
 import unittest
 
-from tests.harness.cluster import Cluster, main, until
+from tests.harness.cluster import Cluster, until
 from tests.integration.storage.recovery_test import snapshots
 
 MIB = 1 << 20
@@ -47,7 +47,3 @@ class Stagger(unittest.TestCase):
             self.expect_begun(cluster, [1, 2])
             self.write_bytes(cluster, 6 * MIB)
             self.expect_begun(cluster, [1, 2, 3])
-
-
-if __name__ == "__main__":
-    main()

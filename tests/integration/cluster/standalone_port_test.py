@@ -9,19 +9,22 @@ import threading
 import time
 import unittest
 
+import pytest
 import redis
 
-from tests.harness.cluster import CLI, HOST, MEMORY_FACTOR, ONE_LEADER, TIME_FACTOR
-from tests.harness.cluster import Cluster, ClusterTestCase, address_from_outside, main, until
+from tests.harness.cluster import CLI, HOST, MEMORY_FACTOR, ONE_LEADER, TIME_FACTOR, patience
+from tests.harness.cluster import Cluster, ClusterTestCase, until
 from tests.harness.node_clients import install_node_clients
+from tests.harness.own_network import OUTSIDE_ADDRESS
 from tests.harness.wire import Connection, ConnectionLost
 
 NO_CLUSTER = "ERR This instance has cluster support disabled"
 BACK_WITHIN_S = 1.0  # once there is a leader again
 
 
-def single(node, timeout=10.0):
-    return Connection((HOST, node.single_port), timeout * TIME_FACTOR)
+def single(node, timeout=30.0):
+    """Without a leader, a connection is held for five election timeouts."""
+    return Connection((HOST, node.single_port), patience(timeout))
 
 
 class StandalonePort(ClusterTestCase):
@@ -42,7 +45,7 @@ class StandalonePort(ClusterTestCase):
         self.assertEqual(self.connect().call("SET", "saved", "1"), "OK")
         out = os.path.join(self.cluster.home, "single.rdb")
         command = [CLI, "export", "--out", out, "--nodes", f"{HOST}:{self.follower.single_port}"]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=60 * TIME_FACTOR)
+        done = subprocess.run(command, capture_output=True, text=True, timeout=patience(60))
         self.assertEqual(done.returncode, 0, done)
         self.assertTrue(os.path.exists(out))
 
@@ -130,6 +133,7 @@ class StandalonePort(ClusterTestCase):
         finally:
             victim.start()
 
+    @pytest.mark.timing
     def test_a_frozen_leader_does_not_leave_its_clients_hanging(self):
         clients = [self.connect() for _ in range(20)]
         self.assertEqual([client.call("PING") for client in clients], ["PONG"] * 20)
@@ -307,11 +311,9 @@ class PasswordOfOneNode(unittest.TestCase):
                 self.assertEqual(client.call("PING"), "PONG")
 
 
+@pytest.mark.own_network
 class ProtectedMode(unittest.TestCase):
     def test_proxy_and_leader_both_apply_protected_mode_to_a_remote_client(self):
-        outside = address_from_outside()
-        if outside is None:
-            self.skipTest("this machine has no address but loopback")
         cluster = Cluster(3, single=True)
         for node in cluster.nodes:
             node.single_host = "0.0.0.0"
@@ -320,7 +322,7 @@ class ProtectedMode(unittest.TestCase):
             follower = cluster.followers()[0]
 
             def answer(node):
-                with Connection((outside, node.single_port)) as client:
+                with Connection((OUTSIDE_ADDRESS, node.single_port)) as client:
                     client.send("PING")
                     return client.read()
 
@@ -351,7 +353,7 @@ class PythonClient:
     """redis.Redis with one address. Records what it writes, when that was acknowledged, and what it reads."""
 
     def __init__(self, port, key):
-        self.client = redis.Redis(HOST, port, socket_timeout=5 * TIME_FACTOR)
+        self.client = redis.Redis(HOST, port, socket_timeout=patience(5))
         self.key = key
         self.acknowledged = []
         self.errors = []
@@ -378,7 +380,7 @@ class PythonClient:
 
     def finish(self):
         self.stopping = True
-        self.thread.join(timeout=20 * TIME_FACTOR)
+        self.thread.join(timeout=patience(20))
 
 
 class NodeClient:
@@ -398,7 +400,7 @@ class NodeClient:
         self.wrong = None
 
     def finish(self):
-        out, errors = self.process.communicate(timeout=60 * TIME_FACTOR)
+        out, errors = self.process.communicate(timeout=patience(60))
         if self.process.returncode != 0:
             self.wrong = errors
             return
@@ -420,9 +422,10 @@ class ThroughFaults(ClusterTestCase):
         follower = self.cluster.followers()[0]
         for name in ("ioredis_single.js", "node_redis_single.js"):
             command = ["node", os.path.join(self.home, name), str(follower.single_port)]
-            result = subprocess.run(command, cwd=self.home, capture_output=True, text=True, timeout=60 * TIME_FACTOR)
+            result = subprocess.run(command, cwd=self.home, capture_output=True, text=True, timeout=patience(60))
             self.assertEqual(result.returncode, 0, result.stdout + result.stderr)
 
+    @pytest.mark.timing
     def test_every_library_survives_kills_and_leadership_transfers(self):
         """The clients know the port of a node that always runs. The other nodes lead in turn."""
         home = self.cluster.followers()[0]
@@ -463,7 +466,3 @@ class ThroughFaults(ClusterTestCase):
             )
             self.assertFalse([error for error in client.errors if "MOVED" in error])
             self.assertLess(max(waits), BACK_WITHIN_S * TIME_FACTOR, client.key)
-
-
-if __name__ == "__main__":
-    main()

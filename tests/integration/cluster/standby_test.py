@@ -6,7 +6,9 @@ import time
 import unittest
 from unittest import mock
 
-from tests.harness.cluster import TIME_FACTOR, Cluster, main, until
+import pytest
+
+from tests.harness.cluster import TIME_FACTOR, Cluster, until
 from tests.harness.load import Load, check_writes
 from tests.integration.operations.http_test import get, metrics
 
@@ -30,6 +32,7 @@ def terms(cluster):
     return [node.raft()["raft_term"] for node in cluster.nodes]
 
 
+@pytest.mark.timing
 class StandbyTest(unittest.TestCase):
     def test_the_term_stays_while_all_nodes_spin_and_http_says_so(self):
         with Cluster(3, (*FLAGS, "--main_thread_stall_ms=60000")) as cluster:
@@ -151,7 +154,3 @@ class StandbyTest(unittest.TestCase):
                 records = load.finish()
             leader.start()
             check_writes(self, cluster, records)
-
-
-if __name__ == "__main__":
-    main()

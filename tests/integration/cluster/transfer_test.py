@@ -1,21 +1,21 @@
 """Leadership is transferred under load. No command may fail, and no client may wait for an election timeout.
 
-This test must run alone: another test on the same disk can delay a write by hundreds of milliseconds.
-
-To measure more transfers by hand:  transfer_test.py --transfers 30
+To measure more transfers by hand:  RAFTKV_TRANSFERS=30 scripts/test.sh --timing cluster/transfer -- -s
 """
 
 import json
+import os
 import re
 import statistics
-import sys
 import time
 import unittest
 
-from tests.harness.cluster import ONE_LEADER, TIME_FACTOR, Cluster, main, until
+import pytest
+
+from tests.harness.cluster import ONE_LEADER, TIME_FACTOR, Cluster, until
 from tests.harness.load import Bench
 
-TRANSFERS = 9
+TRANSFERS = int(os.environ.get("RAFTKV_TRANSFERS", 9))
 GAP_LIMIT_S = 0.2  # half an election timeout, so no client has waited for one
 
 
@@ -31,6 +31,7 @@ class LeadershipTransfer(unittest.TestCase):
             for node in cluster.nodes:
                 until(lambda node=node: line.search(node.log_tail(200)), 10, f"{node} logs who leads")
 
+    @pytest.mark.timing
     def test_a_transfer_costs_clients_some_milliseconds_and_no_command(self):
         outcomes = []
         with Cluster(5) as cluster:
@@ -45,6 +46,7 @@ class LeadershipTransfer(unittest.TestCase):
                     outcomes.append(bench.check(self))
         self.report("RAFT.TRANSFER", outcomes)
 
+    @pytest.mark.timing
     def test_a_leader_transfers_leadership_before_it_shuts_down(self):
         outcomes = []
         with Cluster(3) as cluster:
@@ -72,6 +74,7 @@ class LeadershipTransfer(unittest.TestCase):
         # The median, because the disk or the machine may stall during some of the runs.
         self.assertLess(statistics.median(gaps), GAP_LIMIT_S * TIME_FACTOR)
 
+    @pytest.mark.timing
     def test_a_rolling_restart_of_five_nodes_costs_no_command(self):
         with Cluster(5) as cluster:
             leader = cluster.wait_leader(agreed=True)
@@ -90,11 +93,3 @@ class LeadershipTransfer(unittest.TestCase):
                 f"{outcome['longest_gap_ms']:.0f} ms",
                 flush=True,
             )
-
-
-if __name__ == "__main__":
-    if "--transfers" in sys.argv:
-        at = sys.argv.index("--transfers")
-        TRANSFERS = int(sys.argv[at + 1])
-        del sys.argv[at : at + 2]
-    main()

@@ -11,7 +11,7 @@ import time
 import unittest
 
 from tests.chaos.migration_writes import DATABASES, Writes
-from tests.harness.cluster import TIME_FACTOR, Cluster, main, until
+from tests.harness.cluster import TIME_FACTOR, Cluster, until
 from tests.harness.wire import ErrorReply, encode
 
 MINUTES = float(os.environ.get("RAFTKV_UNDO_MINUTES", "0"))
@@ -103,7 +103,3 @@ class Undo(unittest.TestCase):
             number = 0
             while number < 2 or time.monotonic() < end:
                 self.round(cluster, number := number + 1)
-
-
-if __name__ == "__main__":
-    main()

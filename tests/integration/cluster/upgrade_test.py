@@ -10,7 +10,7 @@ import subprocess
 import tempfile
 import unittest
 
-from tests.harness.cluster import NEXT_SERVER, ROOT, SERVER, Cluster, Node, main, newest_cluster_version, until
+from tests.harness.cluster import NEXT_SERVER, ROOT, SERVER, Cluster, Node, newest_cluster_version, patience, until
 from tests.harness.load import Load, check_writes
 
 OLD_SERVER = os.environ.get("RAFTKV_OLD_SERVER", SERVER)
@@ -43,7 +43,7 @@ def roll(cluster, nodes, old):
 
 
 def run(*command):
-    return subprocess.run(command, capture_output=True, text=True, timeout=60)
+    return subprocess.run(command, capture_output=True, text=True, timeout=patience(60))
 
 
 class Upgrade(unittest.TestCase):
@@ -152,7 +152,3 @@ class BuildsBeforeTheFirstRelease(unittest.TestCase):
             self.assertEqual(cluster.call("HEXPIRETIME", "hash", "FIELDS", 1, "field"), [4102444800])
             self.assertEqual(cluster.call("ACL", "DRYRUN", "reader", "GET", "key"), "OK")
             self.assertEqual(cluster.call("CONFIG", "GET", "maxmemory-policy")[1], b"allkeys-lru")
-
-
-if __name__ == "__main__":
-    main()

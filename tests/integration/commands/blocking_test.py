@@ -6,8 +6,9 @@ import struct
 import threading
 import time
 
+import pytest
 import redis
-from tests.harness.cluster import HOST, ClusterTestCase, main, until
+from tests.harness.cluster import HOST, ClusterTestCase, patience, until
 from tests.harness.wire import encode
 
 
@@ -41,6 +42,7 @@ class Blocking(ClusterTestCase):
         until(lambda: self.client().info("clients")["blocked_clients"] > waiting, 10, "the client waits")
         return results
 
+    @pytest.mark.quick
     def test_waiting_clients_are_served_in_their_order(self):
         results = [self.later(lambda c: c.blpop(["other", "q"], 20)) for _ in range(5)]
         self.client().rpush("q", "0", "1")
@@ -153,7 +155,7 @@ class Blocking(ClusterTestCase):
         for number in range(2000):
             producer.rpush("q", number)
         for thread in threads:
-            thread.join(30)
+            thread.join(patience(30))
         self.assertEqual(sorted(sum(taken, [])), list(range(2000)))
 
     # --- streams
@@ -217,7 +219,7 @@ class Blocking(ClusterTestCase):
         for number in range(1000):
             producer.xadd("s", {"n": number})
         for thread in threads:
-            thread.join(30)
+            thread.join(patience(30))
         self.assertEqual(sorted(sum(taken, [])), list(range(1000)))
 
     def test_a_consumer_learns_that_its_group_or_stream_is_gone(self):
@@ -237,6 +239,7 @@ class Blocking(ClusterTestCase):
                 self.assertIn(error.strip(), str(result[0]))
                 self.client().delete("s")
 
+    @pytest.mark.quick
     def test_groups_go_on_under_another_leader(self):
         self.client().xgroup_create("s", "g", mkstream=True)
         for number in range(10):
@@ -254,7 +257,3 @@ class Blocking(ClusterTestCase):
             self.assertGreaterEqual(later["time_since_delivered"], earlier["time_since_delivered"])
         rest = self.client().xreadgroup("g", "b", {"s": ">"})
         self.assertEqual([entry for entry, _ in rest[0][1]], ["7-0", "8-0", "9-0", "10-0"])
-
-
-if __name__ == "__main__":
-    main()

@@ -5,7 +5,7 @@ import pathlib
 import subprocess
 import tempfile
 
-from tests.harness.cluster import Cluster, main, until
+from tests.harness.cluster import Cluster, patience, until
 from tests.harness.external_replica import Followed
 from tests.integration.storage.external_replica_test import Reader
 
@@ -84,7 +84,7 @@ class BloomFilters(Followed):
         self.ours.pipeline([("BF.ADD", "filter", "a"), ("JSON.SET", "document", "$", "[1]")])
         folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         command = ["redis-cli", "--cluster", "backup", "%s:%d" % self.leader.address, folder]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=60)
+        done = subprocess.run(command, capture_output=True, text=True, timeout=patience(60))
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertRegex(next(folder.glob("*.rdb")).read_bytes(), b"(?s)(?=.*filter)(?=.*document)")
 
@@ -100,7 +100,3 @@ class BloomFilters(Followed):
         self.allow_modules()
         self.assertIn("+FULLRESYNC", self.enterContext(Reader(self.leader, port=refused.port)).psync())
         self.assertRegex(self.reader("version", "9.0.0").psync(), "^-ERR a Bloom filter requires the replica to run Redis")
-
-
-if __name__ == "__main__":
-    main()

@@ -15,12 +15,16 @@ import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
+
 from tests.harness import rdb_payloads
 from tests.harness.any_command import MIB, read_commands
-from tests.harness.cluster import ONE_LEADER, TIME_FACTOR, Cluster, main, until
+from tests.harness.cluster import ONE_LEADER, SANITIZED, Cluster, until
 from tests.harness.hostile_client import NOT_SENT, Client
 from tests.harness.memory_limit import PARENT_GROUP, limit_memory
 from tests.harness.wire import ConnectionLost, ErrorReply, encode
+
+pytestmark = pytest.mark.long
 
 MINUTES = float(os.environ.get("RAFTKV_CEILING_MINUTES", "0"))
 SEED = int(os.environ.get("RAFTKV_CEILING_SEED", "1"))
@@ -281,7 +285,7 @@ class Clients:
             assert "raft_digest_mismatches:0" in fields, f"{node} has other data"
 
 
-@unittest.skipIf(TIME_FACTOR > 1, "sanitizers need more memory")
+@unittest.skipIf(SANITIZED, "not applicable: sanitizers need more memory")
 class Ceiling(unittest.TestCase):
     def survive(self, control_groups):
         cluster = Cluster(3, FLAGS)
@@ -300,10 +304,7 @@ class Ceiling(unittest.TestCase):
     def test_with_a_limit_of_the_address_space(self):
         self.survive(control_groups=False)
 
-    @unittest.skipUnless(PARENT_GROUP and MINUTES, "only in a long run, and with the right to make control groups")
+    @unittest.skipUnless(MINUTES, "not applicable: only for a campaign with RAFTKV_CEILING_MINUTES")
+    @unittest.skipUnless(PARENT_GROUP, "this user cannot create control groups")
     def test_in_control_groups(self):
         self.survive(control_groups=True)
-
-
-if __name__ == "__main__":
-    main()

@@ -6,9 +6,13 @@ import subprocess
 import tempfile
 import unittest
 
+import pytest
+
 from tests.harness.beside_redis import BesideRedis, rounds, seeds, start_redis
-from tests.harness.cluster import BUILD_DIR, HOST, ONE_LEADER, main, until
+from tests.harness.cluster import BUILD_DIR, HOST, ONE_LEADER, patience, until
 from tests.harness.wire import Connection
+
+pytestmark = pytest.mark.long
 
 INSTALL = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../../scripts/dev/newer_servers.sh")
 REDIS, VALKEY = (os.path.join(BUILD_DIR, "newer_servers", name, "bin") for name in ("redis", "valkey"))
@@ -82,10 +86,6 @@ class NewerReplies(BesideRedis):
     def test_all_tests_of_valkey_benchmark_run(self):
         leader = self.cluster.wait_leader(agreed=True)
         command = [os.path.join(VALKEY, "valkey-benchmark"), "-p", str(leader.port), "-n", "200", "-c", "4", "-q"]
-        result = subprocess.run(command, capture_output=True, text=True, timeout=200)
+        result = subprocess.run(command, capture_output=True, text=True, timeout=patience(200))
         self.assertEqual(result.returncode, 0, result.stderr)
         self.assertIn("FCALL", result.stdout)
-
-
-if __name__ == "__main__":
-    main()

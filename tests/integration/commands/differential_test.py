@@ -1,11 +1,17 @@
 """A stock Redis and a cluster get the same commands. Their replies must be the same, byte for byte."""
 
+import pytest
+
 from tests.harness.beside_redis import BesideRedis, rounds, seeds
-from tests.harness.cluster import ONE_LEADER, main
+from tests.harness.cluster import ONE_LEADER
 
 
 class Replies(BesideRedis):
     FLAGS = ONE_LEADER
+
+    @pytest.mark.quick
+    def test_a_short_run_finds_no_difference(self):
+        self.compare("diff_redis", self.cluster.wait_leader(agreed=True), "--seed", 2, "--rounds", 4)
 
     def test_replies_are_those_of_redis(self):
         leader = self.cluster.wait_leader(agreed=True)
@@ -21,7 +27,3 @@ class Replies(BesideRedis):
             self.assertEqual(ours.call("ZREVRANK", "ranked", "a", "withscore"), [1, b"1.5"])
             self.assertIsNone(ours.call("ZRANK", "ranked", "c", "WITHSCORE"))
             self.assertEqual(ours.call("ZRANK", "ranked", "a", "WITHSCORES"), "ERR syntax error")
-
-
-if __name__ == "__main__":
-    main()

@@ -4,7 +4,7 @@ import threading
 import time
 import unittest
 
-from tests.harness.cluster import Cluster, ClusterTestCase, LeaderClient, main, until
+from tests.harness.cluster import Cluster, ClusterTestCase, LeaderClient, patience, until
 from tests.harness.wire import ConnectionLost, ErrorReply
 
 MIB = 1 << 20
@@ -56,7 +56,7 @@ class Eviction(unittest.TestCase):
             for writer in writers:
                 writer.stopped = True
             for writer in writers:
-                writer.join(timeout=30)
+                writer.join(timeout=patience(30))
                 self.assertEqual(writer.wrong, [])
             for node in cluster.nodes:
                 cluster.wait_caught_up(node)
@@ -90,7 +90,3 @@ class Paused(ClusterTestCase):
             self.assertEqual(node.call("DBSIZE"), 25)
             node.call("CLIENT", "UNPAUSE")
             self.assertEqual(writer.read(), "OK")
-
-
-if __name__ == "__main__":
-    main()

@@ -2,13 +2,17 @@
 
 import time
 
-from tests.harness.cluster import ClusterTestCase, LeaderClient, main
+import pytest
+
+from tests.harness.cluster import ClusterTestCase, LeaderClient
 from tests.harness.wire import ConnectionLost, ErrorReply
 
 
+@pytest.mark.production_timeouts
 class Expiry(ClusterTestCase):
     NODES = 3
 
+    @pytest.mark.quick
     def test_an_expired_key_never_returns_and_none_is_visible_past_its_ttl(self):
         cluster = self.cluster
         leader = cluster.wait_leader(agreed=True)
@@ -82,6 +86,7 @@ class Expiry(ClusterTestCase):
         leader.start()
         cluster.wait_all()
 
+    @pytest.mark.quick
     def test_all_nodes_agree_on_what_expired(self):
         cluster = self.cluster
         leader = cluster.wait_leader(agreed=True)
@@ -153,7 +158,3 @@ class StaleReads(ClusterTestCase):
             self.assertEqual(seen, sorted(seen), "a replica never goes back in time")
             self.cluster.wait_caught_up(follower)
             self.assertEqual(reader.call("GET", "ladder"), b"299")
-
-
-if __name__ == "__main__":
-    main()

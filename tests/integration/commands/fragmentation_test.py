@@ -14,9 +14,13 @@ import select
 import time
 import unittest
 
-from tests.harness.cluster import ONE_LEADER, TIME_FACTOR, Cluster, main, until
+import pytest
+
+from tests.harness.cluster import ONE_LEADER, SANITIZED, Cluster, until
 from tests.harness.memory_limit import PARENT_GROUP, limit_memory
 from tests.harness.wire import ConnectionLost, ErrorReply, encode
+
+pytestmark = pytest.mark.long
 
 MINUTES = float(os.environ.get("RAFTKV_FRAGMENTATION_MINUTES", "0"))
 SEED = int(os.environ.get("RAFTKV_FRAGMENTATION_SEED", "1"))
@@ -147,7 +151,7 @@ class Cache:
             self.drift("strings", 3500, 1)
 
 
-@unittest.skipIf(TIME_FACTOR > 1, "sanitizers need more memory, and have another allocator")
+@unittest.skipIf(SANITIZED, "not applicable: sanitizers need more memory, and have another allocator")
 class Fragmentation(unittest.TestCase):
     def test_nodes_survive_a_hostile_cache(self):
         # The short tail of the log only spares the test 100,000 entries.
@@ -185,7 +189,3 @@ class Fragmentation(unittest.TestCase):
                     clients.enter_context(node.connect()).socket.sendall(encode("ECHO", bytes(2 * MIB))[:-3])
             self.assertEqual(node.call("DBSIZE"), 60)
             self.assertGreater(int(node.info("stats")["evicted_clients"]), 0)
-
-
-if __name__ == "__main__":
-    main()

@@ -3,7 +3,7 @@
 import socket
 
 from tests.harness.beside_redis import BesideRedis
-from tests.harness.cluster import HOST, TIME_FACTOR, main, until
+from tests.harness.cluster import HOST, SANITIZED, until
 from tests.harness.wire import Connection, ErrorReply
 
 
@@ -378,7 +378,7 @@ class Introspection(BesideRedis):
         node = self.servers[1]
         self.assertIn(b"memory", node.call("MEMORY", "DOCTOR").lower())
         # A sanitizer brings its own allocator, which tells nothing.
-        if TIME_FACTOR == 1:
+        if not SANITIZED:
             self.assertGreater(facts[b"total.allocated"], facts[b"dataset.bytes"])
             self.assertIn(b"jemalloc", node.call("MEMORY", "MALLOC-STATS"))
 
@@ -429,7 +429,3 @@ class Introspection(BesideRedis):
 
         self.same(scenario)
         self.assertEqual(leader.info("raft")["raft_term"], term)
-
-
-if __name__ == "__main__":
-    main()

@@ -10,7 +10,7 @@ import tempfile
 import threading
 
 from tests.chaos.migration import Migrate, cli
-from tests.harness.cluster import Cluster, main, until
+from tests.harness.cluster import Cluster, until
 from tests.harness.external_replica import FAR, Followed
 from tests.integration.storage.external_replica_test import Reader
 
@@ -132,7 +132,3 @@ class JsonDocuments(Followed):
             self.assertIn("rerun the cutover with --writers_stopped", target.run_cli("migrate", "cutover").stderr)
             cli(target, "migrate", "cutover", "--writers_stopped")
             self.assertEqual(target.call("DEL", "d"), 1)
-
-
-if __name__ == "__main__":
-    main()

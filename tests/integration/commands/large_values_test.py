@@ -3,7 +3,9 @@ must not slow down other clients."""
 
 import time
 
-from tests.harness.cluster import TIME_FACTOR, ClusterTestCase, main, until
+import pytest
+
+from tests.harness.cluster import SANITIZED, ClusterTestCase, until
 from tests.harness.wire import encode
 
 MB = 1_000_000
@@ -28,7 +30,7 @@ class UnreadReplies(OneNode):
         self.grow("big", MB)
         before = self.node.resident_bytes()
         # Copies of the replies would take 200 MB. Resident memory also includes the shadow memory of a sanitizer.
-        limit = (60 if TIME_FACTOR == 1 else 150) * MB
+        limit = (150 if SANITIZED else 60) * MB
         commands = {
             "reads": [("GET", "big")],
             "writes": [("GETEX", "big", "EX", "1000")],
@@ -74,8 +76,8 @@ class LargeValues(OneNode):
         with self.node.connect(30) as connection:
             connection.send_raw(encode("GET", "small") * count)
             received = 0
-            while received < count * len(reply):
-                received += len(connection.socket.recv(1 << 20))
+            while received < count * len(reply) and (data := connection.socket.recv(1 << 20)):
+                received += len(data)
         self.assertEqual(received, count * len(reply))
 
     def test_a_command_may_have_more_than_a_million_arguments(self):
@@ -104,13 +106,14 @@ class LargeValues(OneNode):
             for connection in connections:
                 connection.close()
 
+    @pytest.mark.timing
     def test_writes_to_large_values_do_not_wait_for_a_snapshot(self):
         """The snapshot must have the old state of all values, and its file is written at a limited rate."""
         count, size = 12, 12 * MB
         for at in range(count):
             self.grow(f"big:{at}", size)
         taken = int(self.node.raft()["raft_snapshots_taken"])
-        self.assertFalse(isinstance(self.node.call("BGSAVE"), Exception))
+        self.assertEqual(self.node.call("BGSAVE"), "Background saving started")
         begun = time.monotonic()
         with self.node.connect(60) as connection:
             lengths = connection.pipeline([("APPEND", f"big:{at}", "y") for at in range(count)])
@@ -120,7 +123,3 @@ class LargeValues(OneNode):
         # Writes that wait go on as soon as their value is in the file. For the last one that is shortly before the
         # file's end.
         self.assertLess(took, 0.7 * (time.monotonic() - begun))
-
-
-if __name__ == "__main__":
-    main()

@@ -7,7 +7,9 @@ import os
 import threading
 import time
 
-from tests.harness.cluster import TIME_FACTOR, ClusterTestCase, main
+import pytest
+
+from tests.harness.cluster import TIME_FACTOR, ClusterTestCase
 from tests.harness.wire import encode
 
 # A server with a sanitizer takes as long for less data.
@@ -45,6 +47,7 @@ class Asker(threading.Thread):
         self.connection.close()
 
 
+@pytest.mark.timing
 class LongCommands(ClusterTestCase):
     NODES = 5
 
@@ -96,7 +99,3 @@ class LongCommands(ClusterTestCase):
         self.assertEqual(self.run_beside_others(("LCS", "a", "b", "LEN")), 11_559)
         self.assertEqual(self.leader.call("SETRANGE", "big", BIG_BYTES, "x"), BIG_BYTES + 1)
         self.assertEqual(self.run_beside_others(*[("COPY", "big", "copy", "REPLACE")] * 500), 1)
-
-
-if __name__ == "__main__":
-    main()

@@ -3,8 +3,9 @@
 import random
 import threading
 
+import pytest
 import redis
-from tests.harness.cluster import HOST, ClusterTestCase, main, until
+from tests.harness.cluster import HOST, ClusterTestCase, until
 from tests.harness.wire import ErrorReply
 
 
@@ -82,6 +83,7 @@ class Lua(ClusterTestCase):
             self.assertEqual(sum(pipeline.execute()), 7)
         self.assertEqual(limit(keys=["rate"], args=[60000, 7]), 0)
 
+    @pytest.mark.quick
     def test_a_script_is_known_to_the_next_leader(self):
         sha = self.client.script_load("return redis.call('INCR', KEYS[1])")
         self.assertEqual(self.client.evalsha(sha, 1, "n"), 1)
@@ -97,6 +99,7 @@ class Lua(ClusterTestCase):
         with self.leader.connect() as connection:
             until(lambda: connection.call("SCRIPT", "KILL") == "OK", 30, "a script runs")
 
+    @pytest.mark.quick
     def test_endless_scripts_cause_no_leader_change(self):
         term = self.leader.raft()["raft_term"]
         for script in (
@@ -112,6 +115,7 @@ class Lua(ClusterTestCase):
         self.assertEqual(self.client.exists("k"), 0)
         self.assertEqual(self.leader.raft()["raft_term"], term)
 
+    @pytest.mark.timing
     def test_a_long_script_is_answered_and_others_hear_of_it(self):
         term = self.leader.raft()["raft_term"]
         self.client.config_set("busy-reply-threshold", 100)
@@ -172,11 +176,8 @@ class ConfiguredMemoryLimit(ClusterTestCase):
     NODES = 1
     FLAGS = ("--script_memory=2MiB",)
 
+    @pytest.mark.quick
     def test_the_error_names_the_limit_and_its_flag(self):
         with self.cluster.wait_leader().connect() as client:
             self.assertEqual(client.call("EVAL", "return #ARGV[1]", 0, "x" * 2_000_000), 2_000_000)
             self.assertIn("memory limit of 2 MB (--script_memory)", client.call("EVAL", "return 1", 0, "x" * 2_200_000))
-
-
-if __name__ == "__main__":
-    main()

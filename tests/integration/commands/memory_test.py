@@ -5,7 +5,7 @@ import resource
 import tempfile
 import unittest
 
-from tests.harness.cluster import ONE_LEADER, TIME_FACTOR, Cluster, die_with_parent, main, until
+from tests.harness.cluster import ONE_LEADER, SANITIZED, Cluster, die_with_parent, until
 from tests.harness.wire import ErrorReply
 
 MIB = 1 << 20
@@ -31,7 +31,7 @@ class Memory(unittest.TestCase):
                 cluster.wait_caught_up(node)
                 self.assertLess(node.resident_bytes(), 400 * MIB)
 
-    @unittest.skipIf(TIME_FACTOR > 1, "sanitizers need more address space")
+    @unittest.skipIf(SANITIZED, "not applicable: sanitizers need more address space")
     def test_without_a_flag_the_limit_follows_what_the_process_may_use(self):
         allowed = 1024 * MIB
 
@@ -70,7 +70,7 @@ def peak_kb(node):
         return next(int(line.split()[1]) for line in status if line.startswith("VmHWM:"))
 
 
-@unittest.skipIf(TIME_FACTOR > 1, "a sanitizer keeps memory that was freed")
+@unittest.skipIf(SANITIZED, "not applicable: a sanitizer keeps memory that was freed")
 class PeakMemory(unittest.TestCase):
     def growth_mb(self, cluster, nodes, *command):
         """How far the command raises the resident memory of these nodes, at its peak."""
@@ -120,7 +120,7 @@ class PeakMemory(unittest.TestCase):
             self.assertLess(peak_kb(cluster.nodes[0]) // 1024, 350)  # the data takes 210 MiB
 
 
-@unittest.skipIf(TIME_FACTOR > 1, "a sanitizer has its own allocator")
+@unittest.skipIf(SANITIZED, "not applicable: a sanitizer has its own allocator")
 class SmallKeys(unittest.TestCase):
     def test_small_keys_take_less_than_in_valkey_and_leave_no_holes(self):
         """A key of 12 bytes with a value of 16 takes 64 bytes in Valkey 9."""
@@ -147,7 +147,3 @@ class SmallKeys(unittest.TestCase):
             until(lambda: memory("allocator_frag_bytes") < 12 * MIB, 60, "the holes are gone")
             self.assertEqual(cluster.call("DBSIZE"), 75_000)
             run("assert(redis.call('GET', key) == (i % 8 == 0 and string.rep('v', 16)))")
-
-
-if __name__ == "__main__":
-    main()

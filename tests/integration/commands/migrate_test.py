@@ -5,7 +5,7 @@ import socket
 import time
 
 from tests.harness.beside_redis import start_redis
-from tests.harness.cluster import HOST, ONE_LEADER, TIME_FACTOR, ClusterTestCase, free_port_base, main, until
+from tests.harness.cluster import HOST, ONE_LEADER, TIME_FACTOR, ClusterTestCase, free_port_base, patience, until
 from tests.harness.wire import Connection
 
 LONG_MS = 600_000
@@ -16,13 +16,13 @@ class Target(Connection):
 
     def __init__(self, test):
         self.listener = test.enterContext(socket.create_server((HOST, 0)))
-        self.listener.settimeout(20 * TIME_FACTOR)
+        self.listener.settimeout(patience(20))
         self.port = self.listener.getsockname()[1]
         self.test = test
 
     def accept(self):
         self.socket = self.test.enterContext(self.listener.accept()[0])
-        self.socket.settimeout(20 * TIME_FACTOR)
+        self.socket.settimeout(patience(20))
         self.buffer, self.at = b"", 0
         self.test.assertEqual(self.read(), [b"SELECT", b"0"])
 
@@ -201,7 +201,3 @@ class Migrate(ClusterTestCase):
         target.send_raw(b"+OK\r\n")
         self.assertEqual(self.client.read().code, "IOERR")
         self.assertEqual(self.cluster.call("GET", "a"), b"1")
-
-
-if __name__ == "__main__":
-    main()

@@ -3,7 +3,7 @@
 
 import redis
 from tests.harness.beside_redis import BesideRedis, rounds, seeds
-from tests.harness.cluster import HOST, main, until
+from tests.harness.cluster import HOST, until
 
 
 def client(node):
@@ -38,7 +38,3 @@ class Notifications(BesideRedis):
             return message and message["data"]
 
         self.assertEqual(until(ended, 10, "the key ends"), "k")
-
-
-if __name__ == "__main__":
-    main()

@@ -5,7 +5,9 @@ import json
 import subprocess
 import time
 
-from tests.harness.cluster import CLI, TIME_FACTOR, ClusterTestCase, main, until
+import pytest
+
+from tests.harness.cluster import CLI, TIME_FACTOR, ClusterTestCase, patience, until
 from tests.harness.wire import ErrorReply
 
 KILLS = 3
@@ -38,7 +40,7 @@ class ExactlyOnce(ClusterTestCase):
                 self.cluster.wait_caught_up(leader)
             self.assertIsNone(bench.poll(), "the load ended by itself")
             bench.terminate()
-            out, err = bench.communicate(timeout=60 * TIME_FACTOR)
+            out, err = bench.communicate(timeout=patience(60))
         finally:
             bench.kill()
         figures = json.loads(out)
@@ -51,6 +53,7 @@ class ExactlyOnce(ClusterTestCase):
         print(f"\n{figures['writes']} increments, {duplicates} retries answered by replicas", flush=True)
         until(lambda: self.cluster.call("RAFT.SESSION", "LIST") == [], 10, "the clients close their sessions")
 
+    @pytest.mark.quick
     def test_a_retry_gets_the_first_answer_after_a_failover_and_after_a_restart_of_all(self):
         self.cluster.call("SET", "n", "41")
         session = self.cluster.call("RAFT.SESSION", "OPEN")
@@ -81,7 +84,3 @@ class ExactlyOnce(ClusterTestCase):
         self.assertIsInstance(reply, ErrorReply)
         self.assertEqual(reply.code, "NOSESSION")
         self.assertEqual(self.cluster.call("GET", "expiring"), b"1")
-
-
-if __name__ == "__main__":
-    main()

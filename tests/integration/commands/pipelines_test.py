@@ -3,7 +3,7 @@
 import random
 import threading
 
-from tests.harness.cluster import ClusterTestCase, main, until
+from tests.harness.cluster import ClusterTestCase, patience, until
 from tests.harness.wire import ConnectionLost, ErrorReply, encode
 
 DEPTH = 10000
@@ -85,7 +85,7 @@ class Pipelines(ClusterTestCase):
         for thread in threads:
             thread.start()
         for thread in threads:
-            thread.join(timeout=90)
+            thread.join(timeout=patience(90))
         self.assertEqual(len(results), 8)
         for pairs, replies in results.values():
             self.check(pairs, replies)
@@ -218,7 +218,7 @@ class PipelinesAcrossLeaderChanges(ClusterTestCase):
                     replies.append(connection.read())
             except ConnectionLost:
                 pass  # the replies that have arrived are checked
-            sender.join(timeout=30)
+            sender.join(timeout=patience(30))
             self.assertTrue(disturbed.is_set())
         return commands, replies
 
@@ -268,7 +268,3 @@ class PipelinesAcrossLeaderChanges(ClusterTestCase):
         self.assertEqual(len(replies), len(commands))
         until(lambda: not any(node.paused for node in others), 10, "the others go on")
         self.check_truth("alone", commands, replies)
-
-
-if __name__ == "__main__":
-    main()

@@ -1,8 +1,9 @@
 """Channels: a message that is published on any node must reach the subscribers of all nodes."""
 
 
+import pytest
 import redis
-from tests.harness.cluster import HOST, MEMORY_FACTOR, ClusterTestCase, main, until
+from tests.harness.cluster import HOST, MEMORY_FACTOR, ClusterTestCase, patience, until
 
 
 def client(node, **options):
@@ -41,6 +42,7 @@ class PubSub(ClusterTestCase):
             found.append((message["channel"], message["data"]))
         return len(found)
 
+    @pytest.mark.quick
     def test_a_message_reaches_the_subscribers_of_all_nodes_in_its_order(self):
         listeners = [self.listen(node, "news") for node in self.cluster.nodes]
         listeners.append(self.listen(self.followers[0], patterns=["n?ws"]))
@@ -133,7 +135,7 @@ class StoppedSender(ClusterTestCase):
                 receiver.resume()
             for number in range(60):
                 self.assertEqual(subscriber.read()[2], b"%d" % number + b"x" * 65_000)
-        self.assertEqual(sender.process.wait(30), 0)
+        self.assertEqual(sender.process.wait(patience(30)), 0)
 
 
 class RemovedMember(ClusterTestCase):
@@ -165,7 +167,3 @@ class Listeners(ClusterTestCase):
 
     def test_a_pattern_that_cannot_be_matched_in_linear_time_is_refused(self):
         self.assertIn("256 bytes", self.cluster.wait_leader().call("PSUBSCRIBE", "*" + "?" * 257 + "*"))
-
-
-if __name__ == "__main__":
-    main()

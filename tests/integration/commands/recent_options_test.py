@@ -5,7 +5,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 from tests.harness.beside_redis import start_redis
-from tests.harness.cluster import HOST, ONE_LEADER, TIME_FACTOR, Cluster, ClusterTestCase, main, until
+from tests.harness.cluster import HOST, ONE_LEADER, Cluster, ClusterTestCase, patience, until
 from tests.harness.shards import ShardedCluster
 from tests.harness.wire import Connection
 
@@ -30,7 +30,7 @@ class Options(ClusterTestCase):
         self.call("FLUSHALL")
 
     def connect(self):
-        return self.enterContext(Connection((HOST, self.cluster.followers()[0].single_port), 20 * TIME_FACTOR))
+        return self.enterContext(Connection((HOST, self.cluster.followers()[0].single_port), patience(20)))
 
     def call(self, *lines):
         """Returns the last reply."""
@@ -146,7 +146,3 @@ class OtherClusters(unittest.TestCase):
             while cluster.nodes[0].info("stats")["evicted_keys"] == "0":
                 self.assertEqual(client.call("SET", client.call("DBSIZE"), "v" * 100_000), "OK")
             self.assertEqual([client.call("EXISTS", key) for key in ("read", "written")], [0, 1])
-
-
-if __name__ == "__main__":
-    main()

@@ -2,7 +2,9 @@
 
 import unittest
 
-from tests.harness.cluster import ONE_LEADER, TIME_FACTOR, Cluster, main
+import pytest
+
+from tests.harness.cluster import ONE_LEADER, TIME_FACTOR, Cluster
 from tests.harness.wire import ErrorReply
 
 LIMIT_MS = round(500 * TIME_FACTOR)
@@ -25,6 +27,7 @@ WRITES = {
 }
 
 
+@pytest.mark.timing
 class TimeCeiling(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
@@ -59,7 +62,3 @@ class TimeCeiling(unittest.TestCase):
             for name, command in READS.items():
                 with self.subTest(name, node=node):
                     self.assert_stopped(node, [command])
-
-
-if __name__ == "__main__":
-    main()

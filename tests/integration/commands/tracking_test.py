@@ -2,7 +2,7 @@
 
 
 from tests.harness.beside_redis import BesideRedis, rounds, seeds
-from tests.harness.cluster import HOST, TIME_FACTOR, main, until
+from tests.harness.cluster import HOST, SANITIZED, patience, until
 from tests.harness.wire import Connection
 
 
@@ -15,7 +15,7 @@ class Tracking(BesideRedis):
 
     def keep(self, port, key, *first):
         """Returns a client that has read the key and may cache it."""
-        connection = Connection((HOST, port), timeout=10 * TIME_FACTOR)
+        connection = Connection((HOST, port), timeout=patience(10))
         self.addCleanup(connection.close)
         for command in (("HELLO", "3"), *first, ("CLIENT", "TRACKING", "ON")):
             connection.call(*command)
@@ -66,9 +66,5 @@ class Tracking(BesideRedis):
         self.assertEqual(self.leader.call("SET", key, "1", timeout=60), "OK")
         for connection in connections:
             self.assertTrue(connection.read() == [b"invalidate", [key]])
-        if TIME_FACTOR == 1:  # sanitizers keep freed memory
+        if not SANITIZED:  # sanitizers keep freed memory
             self.assertLess(self.leader.peak_resident_bytes() - before, 40 * len(key))
-
-
-if __name__ == "__main__":
-    main()

@@ -4,7 +4,9 @@ import random
 import threading
 import time
 
-from tests.harness.cluster import TIME_FACTOR, ClusterTestCase, LeaderClient, main
+import pytest
+
+from tests.harness.cluster import TIME_FACTOR, ClusterTestCase, LeaderClient, patience
 from tests.harness.wire import ConnectionLost, ErrorReply
 
 ACCOUNTS = [f"account:{i}" for i in range(6)]
@@ -105,7 +107,7 @@ class Bank(ClusterTestCase):
             time.sleep(0.002)
         stop.set()
         for teller in tellers:
-            teller.join(timeout=30)
+            teller.join(timeout=patience(30))
             self.assertFalse(teller.is_alive())
             if teller.error is not None:
                 raise teller.error
@@ -122,12 +124,9 @@ class Bank(ClusterTestCase):
     def test_the_sum_never_changes(self):
         self.run_bank(4)
 
+    @pytest.mark.quick
     def test_the_sum_never_changes_across_a_kill_of_the_leader(self):
         leader = self.cluster.wait_leader(agreed=True)
         self.run_bank(6, disturb=leader.kill)
         leader.start()
         self.cluster.wait_all()
-
-
-if __name__ == "__main__":
-    main()

@@ -14,7 +14,7 @@ from scripts.bench.load import GET, Load, Target, measure
 from scripts.bench.main import COMMANDS
 from scripts.bench.servers import Peer, RaftKV, fill_strings, info, slow_sync_environment
 from scripts.bench.shards import DISK_BYTES_PER_S, writes_per_s
-from tests.harness.cluster import BUILD_DIR, SCRIPTS, SERVER, TIME_FACTOR, main
+from tests.harness.cluster import BUILD_DIR, SCRIPTS, SERVER, patience
 
 TIME_OF_SYNCS = """
 import os, sys, time
@@ -33,7 +33,7 @@ class Bench(unittest.TestCase):
 
     def bench(self, *words, code=0):
         command = [os.path.join(SCRIPTS, "bench", "bench.sh"), *map(str, words)]
-        result = subprocess.run(command, capture_output=True, text=True, timeout=100 * TIME_FACTOR)
+        result = subprocess.run(command, capture_output=True, text=True, timeout=patience(100))
         self.assertEqual(result.returncode, code, result.stderr)
         return result.stderr if code else result.stdout
 
@@ -102,7 +102,3 @@ class Bench(unittest.TestCase):
 
     def test_no_shard_writes_faster_than_its_slow_disk(self):
         self.assertLess(writes_per_s(2, 1, [], 0.5, 4096), 2 * DISK_BYTES_PER_S / 4096)
-
-
-if __name__ == "__main__":
-    main()

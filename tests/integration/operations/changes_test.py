@@ -5,12 +5,13 @@ import os
 import unittest
 from unittest import mock
 
+import pytest
 from redis import RedisCluster
 
 from tests.harness.archiver import offline, online
 from tests.harness.background_cli import BackgroundCli
 from tests.harness.beside_redis import start_redis
-from tests.harness.cluster import HOST, ONE_LEADER, TIME_FACTOR, Cluster, main, until
+from tests.harness.cluster import HOST, ONE_LEADER, Cluster, patience, until
 from tests.harness.external_replica import pairs
 from tests.harness.pages import blocks_of
 from tests.harness.wire import Connection
@@ -70,6 +71,7 @@ class OneNode(ChangesTestCase):
         self.assertEqual(self.changes("delete", "gone", "--db=3"), "gone\n")
         self.assertEqual(list(streams_of(self.cluster)), ["changes"])
 
+    @pytest.mark.quick
     def test_follow_resumes_after_an_id_and_ends_only_at_the_final_end(self):
         self.changes("delete", "changes")
         self.changes("create", "changes")
@@ -192,7 +194,7 @@ class OneNode(ChangesTestCase):
             until(lambda: replica.call("XRANGE", "changes", "-", "+") == self.node.call("XRANGE", "changes", "-", "+"), 30, "equal streams")
 
         port = start_redis(self, ["--replicaof", HOST, str(self.node.port)])
-        replica = self.enterContext(Connection((HOST, port), 10 * TIME_FACTOR))
+        replica = self.enterContext(Connection((HOST, port), patience(10)))
         await_replica()
         self.changes("create", "changes", "--max_bytes=4KiB", "--replace")
         self.cluster.call("XGROUP", "CREATE", "changes", "billing", 0)
@@ -209,6 +211,7 @@ class OneNode(ChangesTestCase):
 
 
 class Failover(ChangesTestCase):
+    @pytest.mark.quick
     def test_follow_starts_with_new_events_and_outlives_the_only_node_that_it_was_given(self):
         self.cluster = self.enterContext(Cluster(3, ONE_LEADER))
         self.changes("create", "changes")
@@ -225,7 +228,3 @@ class Failover(ChangesTestCase):
         self.changes("delete", "changes")
         self.assertEqual(reader.exit_code(), 0, reader.output())
         self.assertEqual(printed_events(reader.output()), events_of(self.cluster)[2:])
-
-
-if __name__ == "__main__":
-    main()

@@ -13,7 +13,7 @@ import socket
 import subprocess
 import unittest
 
-from tests.harness.cluster import CLI, ONE_LEADER, TIME_FACTOR, Cluster, die_with_parent, main, until
+from tests.harness.cluster import CLI, ONE_LEADER, Cluster, die_with_parent, patience, until
 from tests.integration.cluster.founding_test import Unstarted, start
 from tests.integration.storage.disk_full_test import SmallDisks, fill
 
@@ -23,7 +23,7 @@ USUAL = {"one-machine", "disk-slow"}
 
 def doctor(node, *more):
     command = [CLI, "doctor", "--nodes", f"{node.host}:{node.port}", *more]
-    return subprocess.run(command, capture_output=True, text=True, timeout=30 * TIME_FACTOR)
+    return subprocess.run(command, capture_output=True, text=True, timeout=patience(30))
 
 
 def verdict(node):
@@ -246,7 +246,7 @@ class Doctor(unittest.TestCase):
 
     def test_followers_that_the_leader_refuses_for_their_clients_are_found_and_not_ready(self):
         def ready(node):
-            with contextlib.closing(http.client.HTTPConnection(node.host, node.http_port, timeout=10)) as connection:
+            with contextlib.closing(http.client.HTTPConnection(node.host, node.http_port, timeout=patience(10))) as connection:
                 connection.request("GET", "/readyz")
                 return connection.getresponse().status == 200
 
@@ -272,7 +272,3 @@ class Doctor(unittest.TestCase):
             fill(full)
             said = until(lambda: verdict(full).get(("disk-full", full.id)), 20, "the full disk", 0.2)
             self.assertIn(f"The disk on n{full.id} is full", said)
-
-
-if __name__ == "__main__":
-    main()

@@ -8,9 +8,10 @@ import tempfile
 import time
 import unittest
 
+import pytest
+
 from tests.harness.certificates import Authority
-from tests.harness.cluster import HOST, SERVER, TIME_FACTOR, Cluster, ClusterTestCase, die_with_parent, free_port_base, main, until
-from tests.harness.own_network import enter_own_network
+from tests.harness.cluster import HOST, SERVER, TIME_FACTOR, Cluster, ClusterTestCase, die_with_parent, free_port_base, patience, until
 from tests.harness.ports import port_is_free
 from tests.harness.wire import Connection
 
@@ -22,7 +23,7 @@ def run_server(*flags, seconds=20, **more):
         capture_output=True,
         text=True,
         stdin=subprocess.DEVNULL,
-        timeout=seconds * TIME_FACTOR,
+        timeout=patience(seconds),
         preexec_fn=die_with_parent,
         **more,
     )
@@ -396,7 +397,7 @@ class SettingsFile(unittest.TestCase):
                 written = file.read().splitlines()[2:]
             self.assertEqual(written, ["maxclients = 79  # enough", "heartbeat_ms = 41", "maxmemory = 1073741824"])
         process.terminate()
-        self.assertEqual(process.wait(timeout=10 * TIME_FACTOR), 0)
+        self.assertEqual(process.wait(timeout=patience(10)), 0)
 
     def test_config_rewrite_leaves_edited_lines_for_the_next_sighup(self):
         self.write("maxclients = 100")
@@ -469,6 +470,7 @@ class SettingsFile(unittest.TestCase):
 
 
 class Shutdown(unittest.TestCase):
+    @pytest.mark.timing
     def test_sigterm_stops_a_loaded_node_cleanly_and_soon(self):
         with Cluster(3) as cluster:
             for node in [cluster.followers()[0], cluster.wait_leader()]:
@@ -486,7 +488,7 @@ class Shutdown(unittest.TestCase):
             node = cluster.nodes[0]
             node.expected_to_end = True
             node.process.send_signal(signal.SIGINT)
-            self.assertEqual(node.process.wait(timeout=10 * TIME_FACTOR), 0)
+            self.assertEqual(node.process.wait(timeout=patience(10)), 0)
 
     def test_a_single_node_keeps_its_data_over_a_stop_and_over_a_kill(self):
         with Cluster(1) as cluster:
@@ -499,58 +501,29 @@ class Shutdown(unittest.TestCase):
             self.assertEqual(cluster.call("GET", "log"), b"xx")
 
 
+@pytest.mark.own_network
 class WithoutFlags(unittest.TestCase):
-    """The default ports may be in use on this machine, so the test runs in a network namespace of its own."""
-
-    def in_own_network(self, body):
-        """Runs body() in a child process with its own loopback device. If the machine forbids that, uses this
-        one's."""
-        pid = os.fork()
-        if pid == 0:
-            code = 1
-            try:
-                if not enter_own_network() and not (port_is_free(7001) and port_is_free(17001)):
-                    raise RuntimeError("no network namespace to be had, and port 7001 or 17001 is occupied")
-                body()
-                code = 0
-            except BaseException as error:
-                os.write(2, f"{type(error).__name__}: {error}\n".encode())
-            finally:
-                os._exit(code)
-        end = time.monotonic() + 40 * TIME_FACTOR
-        while time.monotonic() < end:
-            done, status = os.waitpid(pid, os.WNOHANG)
-            if done:
-                return os.waitstatus_to_exitcode(status)
-            time.sleep(0.02)
-        os.kill(pid, signal.SIGKILL)
-        os.waitpid(pid, 0)
-        raise TimeoutError("the server without flags never served")
-
     def test_it_is_a_cluster_of_one_on_port_7001(self):
-        def body():
-            with tempfile.TemporaryDirectory() as folder:
-                process = subprocess.Popen(
-                    [SERVER], cwd=folder, stderr=subprocess.DEVNULL, preexec_fn=die_with_parent
-                )
-                try:
-                    until(lambda: not port_is_free(7001), 10, "the server listens on 7001")
+        with tempfile.TemporaryDirectory() as folder:
+            process = subprocess.Popen(
+                [SERVER], cwd=folder, stderr=subprocess.DEVNULL, preexec_fn=die_with_parent
+            )
+            try:
+                until(lambda: not port_is_free(7001), 10, "the server listens on 7001")
 
-                    def served():
-                        with Connection((HOST, 7001)) as connection:
-                            return connection.call("SET", "x", "42") == "OK"
-
-                    until(served, 10, "it takes writes")
+                def served():
                     with Connection((HOST, 7001)) as connection:
-                        assert connection.call("GET", "x") == b"42"
-                        assert connection.call("CLUSTER", "LEADER")[:2] == [b"127.0.0.1", 7001]
-                    assert os.listdir(folder) == ["raftkv-data"], os.listdir(folder)
-                finally:
-                    process.terminate()
-                    code = process.wait(timeout=10 * TIME_FACTOR)
-                assert code == 0, code
+                        return connection.call("SET", "x", "42") == "OK"
 
-        self.assertEqual(self.in_own_network(body), 0)
+                until(served, 10, "it takes writes")
+                with Connection((HOST, 7001)) as connection:
+                    assert connection.call("GET", "x") == b"42"
+                    assert connection.call("CLUSTER", "LEADER")[:2] == [b"127.0.0.1", 7001]
+                assert os.listdir(folder) == ["raftkv-data"], os.listdir(folder)
+            finally:
+                process.terminate()
+                code = process.wait(timeout=patience(10))
+            assert code == 0, code
 
 
 class Allocator(unittest.TestCase):
@@ -562,7 +535,7 @@ class Allocator(unittest.TestCase):
             node = cluster.wait_leader()
             with Connection((HOST, node.port)) as connection:
                 if b"mem_allocator:jemalloc" not in connection.call("INFO", "memory"):
-                    self.skipTest("a sanitizer's allocator")
+                    self.skipTest("not applicable: a sanitizer's allocator")
 
             def threads():
                 folder = f"/proc/{node.process.pid}/task"
@@ -576,7 +549,3 @@ class Allocator(unittest.TestCase):
                 return names
 
             until(lambda: "jemalloc_bg_thd" in threads(), 10, "jemalloc has a thread")
-
-
-if __name__ == "__main__":
-    main()

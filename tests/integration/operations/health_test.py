@@ -7,7 +7,7 @@ import subprocess
 import threading
 import unittest
 
-from tests.harness.cluster import HOST, ROOT, TIME_FACTOR, ClusterTestCase, main, until
+from tests.harness.cluster import HOST, ROOT, ClusterTestCase, patience, until
 
 DOCKERFILE = os.path.join(ROOT, "docker", "Dockerfile")
 
@@ -23,7 +23,7 @@ def healthy(port):
     command, seconds = health_check()
     environment = {**os.environ, "RAFTKV_PORT": str(port)}
     try:
-        done = subprocess.run(["sh", "-c", command], env=environment, capture_output=True, timeout=seconds * TIME_FACTOR)
+        done = subprocess.run(["sh", "-c", command], env=environment, capture_output=True, timeout=patience(seconds))
     except subprocess.TimeoutExpired:
         return False
     return done.returncode == 0
@@ -59,7 +59,3 @@ class Loading(unittest.TestCase):
 
             threading.Thread(target=answer, daemon=True).start()
             self.assertTrue(healthy(node.getsockname()[1]))
-
-
-if __name__ == "__main__":
-    main()

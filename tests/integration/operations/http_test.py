@@ -1,6 +1,6 @@
 """What a node answers over HTTP: health, metrics and events. HTTP clients must not disturb other clients.
 
-To measure for longer what HTTP clients cost:  http_test.py --watched 30
+To measure for longer what HTTP clients cost:  RAFTKV_WATCHED_S=30 scripts/test.sh --timing operations/http -- -s
 """
 
 import base64
@@ -15,15 +15,17 @@ import sys
 import time
 import unittest
 
-from tests.harness.cluster import HOST, TIME_FACTOR, Cluster, ClusterTestCase, main, until
+import pytest
+
+from tests.harness.cluster import HOST, TIME_FACTOR, Cluster, ClusterTestCase, patience, until
 from prometheus_client.parser import text_string_to_metric_families
 
-WATCHED_S = 5
+WATCHED_S = int(os.environ.get("RAFTKV_WATCHED_S", 5))
 
 
 def get(node, path, method="GET", **headers):
     """Returns the status and the body."""
-    connection = http.client.HTTPConnection(HOST, node.http_port, timeout=10 * TIME_FACTOR)
+    connection = http.client.HTTPConnection(HOST, node.http_port, timeout=patience(10))
     try:
         connection.request(method, path, headers=headers)
         response = connection.getresponse()
@@ -80,7 +82,7 @@ class Page:
     """Sends the same requests as the page in a browser: on one connection, for the newest data only."""
 
     def __init__(self, node):
-        self.connection = http.client.HTTPConnection(HOST, node.http_port, timeout=10 * TIME_FACTOR)
+        self.connection = http.client.HTTPConnection(HOST, node.http_port, timeout=patience(10))
         self.last = 0
 
     def ask(self):
@@ -135,6 +137,7 @@ class Http(ClusterTestCase):
         self.assertEqual(metrics(self.follower)["raftkv_raft_is_leader",], 0)
         self.assertGreater(after["raftkv_disk_free_bytes",], 0)
 
+    @pytest.mark.quick
     def test_a_killed_leader_is_reported_and_appears_in_the_events(self):
         for node in self.cluster.nodes:
             until(lambda node=node: "3 of 3 nodes are reachable" in sentence(node), 10, f"{node}: all is well")
@@ -184,7 +187,7 @@ class Http(ClusterTestCase):
     def test_health_checks_are_answered_while_other_clients_take_all_connections(self):
         """Without an answer, a supervisor would end a healthy node."""
         address = (HOST, self.leader.http_port)
-        page = http.client.HTTPConnection(*address, timeout=10 * TIME_FACTOR)
+        page = http.client.HTTPConnection(*address, timeout=patience(10))
         self.addCleanup(page.close)
         page.connect()
         kept = page.sock
@@ -199,6 +202,7 @@ class Http(ClusterTestCase):
             self.assertEqual(page.getresponse().read(), b"ok\n")
             self.assertIs(page.sock, kept, "who takes one place keeps it")
 
+    @pytest.mark.timing
     def test_a_stalled_connection_times_out(self):
         with socket.create_connection((HOST, self.leader.http_port), 20 * TIME_FACTOR) as slow:
             slow.sendall(b"GET /live")
@@ -206,6 +210,7 @@ class Http(ClusterTestCase):
             self.assertEqual(slow.recv(1), b"")
             self.assertLess(time.monotonic() - began, 8 * TIME_FACTOR)
 
+    @pytest.mark.timing
     def test_watching_costs_little(self):
         """With one scrape and ten open pages, a node takes less than three times the processor time of an idle one.
         Both consist mostly of wake-ups, whose cost differs severalfold between machines."""
@@ -272,7 +277,7 @@ class Port(unittest.TestCase):
                 self.assertIn("Continuing without HTTP", node.log_tail(100))
                 self.assertEqual(node.call("CONFIG", "GET", "http_port"), [b"http_port", b"0"])
             cluster = Cluster(1, flags=[f"--http_listen={HOST}:{node.http_port}"])
-            process = subprocess.run(cluster.nodes[0].arguments(), capture_output=True, text=True, timeout=20)
+            process = subprocess.run(cluster.nodes[0].arguments(), capture_output=True, text=True, timeout=patience(20))
             cluster.close()
             self.assertEqual(process.returncode, 1)
             self.assertIn("choose another port with --http_listen", process.stderr)
@@ -281,11 +286,3 @@ class Port(unittest.TestCase):
         with Cluster(1, flags=["--http_listen=off"]) as cluster:
             with self.assertRaises(ConnectionRefusedError):
                 get(cluster.nodes[0], "/livez")
-
-
-if __name__ == "__main__":
-    if "--watched" in sys.argv:
-        at = sys.argv.index("--watched")
-        WATCHED_S = int(sys.argv[at + 1])
-        sys.argv[at : at + 2] = ["Http.test_watching_costs_little"]
-    main()

@@ -2,7 +2,7 @@
 
 import time
 
-from tests.harness.cluster import HOST, ONE_LEADER, TIME_FACTOR, ClusterTestCase, main, until
+from tests.harness.cluster import HOST, ONE_LEADER, TIME_FACTOR, ClusterTestCase, until
 from tests.harness.wire import Connection, ConnectionLost
 
 USUAL_LIMITS = "normal 0 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60"
@@ -144,7 +144,3 @@ class InfoAndConfig(ClusterTestCase):
         self.assertEqual([(link[b"direction"], link[b"node"]) for link in links], [(b"to", other), (b"from", other)])
         for link in links:
             self.assertAlmostEqual(link[b"create-time"] / 1000, time.time(), delta=600)
-
-
-if __name__ == "__main__":
-    main()

@@ -7,10 +7,11 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from tests.harness.cluster import BUILD_DIR, SCRIPTS, TIME_FACTOR, main
+from tests.harness.cluster import BUILD_DIR, SANITIZED, SCRIPTS
 
 
-@unittest.skipUnless(shutil.which("valgrind") and TIME_FACTOR == 1, "needs valgrind, and a build without a sanitizer")
+@unittest.skipIf(SANITIZED, "not applicable: Valgrind cannot run a sanitized program")
+@unittest.skipUnless(shutil.which("valgrind"), "Valgrind is not installed")
 class Instructions(unittest.TestCase):
     def test_a_command_in_a_pipeline_takes_fewer_than_a_lone_one(self):
         folder = self.enterContext(tempfile.TemporaryDirectory())
@@ -19,7 +20,3 @@ class Instructions(unittest.TestCase):
         lone, pipelined = (int(row.split(" | ")[1].replace(",", "")) for row in table.splitlines() if row.startswith("| GET"))
         self.assertTrue(0 < pipelined < lone, table)
         self.assertIn("raftkv::server", Path(folder, "GET_c1").read_text())
-
-
-if __name__ == "__main__":
-    main()

@@ -9,7 +9,7 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-from tests.harness.cluster import TIME_FACTOR, Cluster, Node, main, until
+from tests.harness.cluster import Cluster, Node, patience, until
 
 
 class NodeWithPipe(Node):
@@ -66,7 +66,7 @@ class BlockedOutput(unittest.TestCase):
             (node,) = cluster.nodes
             node.expected_to_end = True
             node.process.send_signal(signal.SIGABRT)
-            self.assertEqual(node.process.wait(10 * TIME_FACTOR), -signal.SIGABRT)
+            self.assertEqual(node.process.wait(patience(10)), -signal.SIGABRT)
 
     @mock.patch.dict(os.environ, GLOG_timestamp_in_logfile_name="0")
     def test_a_stalled_log_file_neither_blocks_writes_nor_the_exit(self):
@@ -89,7 +89,3 @@ class BlockedOutput(unittest.TestCase):
             until(reports_a_loss, 20, "the doctor reports dropped lines", pause=0.5)
             self.assertEqual(cluster.call("SET", "k", "v"), "OK")
             self.assertEqual(node.terminate(), 0)
-
-
-if __name__ == "__main__":
-    main()

@@ -5,7 +5,7 @@ import time
 
 from tests.chaos.migration import NO_PSYNC, checked, cli
 from tests.chaos.migration_resharded import Resharding, fix_as_advised
-from tests.harness.cluster import HOST, main, until
+from tests.harness.cluster import HOST, until
 from tests.harness.wire import ConnectionLost
 from tests.integration.operations.migration_test import MigrationTestCase
 
@@ -195,7 +195,3 @@ class Resharded(MigrationTestCase):
             spare.call("SHUTDOWN", "NOSAVE")
         self.migrate().wait_following()
         self.cut_over()
-
-
-if __name__ == "__main__":
-    main()

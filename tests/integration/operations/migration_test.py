@@ -11,10 +11,12 @@ import tempfile
 import unittest
 from unittest import mock
 
+import pytest
+
 from tests.chaos.migration import NO_PSYNC, Migrate, Source, cli, survive_faults
 from tests.harness.beside_redis import start_redis
 from tests.harness.certificates import Authority
-from tests.harness.cluster import HOST, ONE_LEADER, Cluster, ClusterTestCase, free_port_base, main, until
+from tests.harness.cluster import HOST, ONE_LEADER, Cluster, ClusterTestCase, free_port_base, until
 from tests.harness.wire import ConnectionLost
 from tests.integration.storage.rdb_test import LIBRARY
 
@@ -131,6 +133,7 @@ class Migrations(MigrationTestCase):
         self.fails("user 'gone' was rejected", "migrate", "cutover")
         self.fails("library 'large' was rejected", "migrate", "cutover", "--skip_users")
 
+    @pytest.mark.timing
     def test_the_status_of_a_dead_migrate_fails_within_seconds(self):
         self.start_source()
         self.migrate().wait_following().kill()
@@ -211,6 +214,7 @@ class Migrations(MigrationTestCase):
         self.ours.call("EXPIRE", "k", 4000)
         self.fails("earlier in RaftKV", "compare", "--from", self.source.address)
 
+    @pytest.mark.quick
     def test_reverse_makes_the_source_a_replica_that_can_be_promoted(self):
         theirs = self.start_source("replica-read-only no\n")
         theirs.call("SET", "n", 1)
@@ -481,7 +485,3 @@ class Migrations(MigrationTestCase):
         result = self.cluster.run_cli("compare", "--from", self.source.address)
         self.assertEqual(sorted(line.strip() for line in result.stdout.splitlines()[1:]), [case[2] for case in cases])
         self.assertEqual(result.returncode, 1)
-
-
-if __name__ == "__main__":
-    main()

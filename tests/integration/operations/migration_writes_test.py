@@ -8,11 +8,15 @@ import subprocess
 import time
 import unittest
 
+import pytest
+
 from tests.chaos.migration import Migrate, Source, cli
 from tests.chaos.migration_writes import migrate_any_writes
-from tests.harness.cluster import BUILD_DIR, ONE_LEADER, Cluster, main, until
+from tests.harness.cluster import BUILD_DIR, ONE_LEADER, Cluster, until
 from tests.integration.commands.differential_newer_test import INSTALL
 from tests.integration.operations import migration_test
+
+pytestmark = pytest.mark.long
 
 # A renamed command is replicated under its new name, which RaftKV does not know.
 NEW_COMMANDS = "rename-command INCRBY NEWINCR\nrename-command FLUSHDB NEWFLUSH\n"
@@ -223,7 +227,3 @@ class DocumentedWrites(unittest.TestCase):
                 self.assertEqual(theirs.call(*change, "FIELDS", 2, "old", "new"), [-2, 1])
             cli(cluster, "migrate", "cutover", "--wait_ms", "60000")
             cli(cluster, "compare", "--from", source.address)
-
-
-if __name__ == "__main__":
-    main()

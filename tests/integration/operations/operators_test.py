@@ -8,12 +8,14 @@ import subprocess
 import time
 import unittest
 
-from tests.harness.cluster import CLI, HOST, TIME_FACTOR, Cluster, ClusterTestCase, die_with_parent, main, until
+import pytest
+
+from tests.harness.cluster import CLI, HOST, TIME_FACTOR, Cluster, ClusterTestCase, die_with_parent, patience, until
 from tests.harness.wire import Connection
 
 
 def single(node):
-    return Connection((HOST, node.single_port), 10 * TIME_FACTOR)
+    return Connection((HOST, node.single_port), patience(10))
 
 
 class OperatorMistakes(ClusterTestCase):
@@ -83,7 +85,7 @@ class OperatorMistakes(ClusterTestCase):
     def test_the_cli_fails_if_it_cannot_write_its_output(self):
         command = [CLI, "status", "--nodes", self.cluster.node_list]
         with open("/dev/full", "w") as full:
-            result = subprocess.run(command, stdout=full, stderr=subprocess.PIPE, text=True, timeout=30)
+            result = subprocess.run(command, stdout=full, stderr=subprocess.PIPE, text=True, timeout=patience(30))
         self.assertEqual(result.returncode, os.EX_IOERR)
         self.assertIn("could not write the output: No space left", result.stderr)
         # Python and most services ignore SIGPIPE, so the program itself has to notice this.
@@ -95,7 +97,7 @@ class OperatorMistakes(ClusterTestCase):
                 stdout=writer,
                 stderr=subprocess.PIPE,
                 text=True,
-                timeout=30,
+                timeout=patience(30),
                 restore_signals=restore,
             )
             os.close(writer)
@@ -145,6 +147,7 @@ class DuringClusterChanges(unittest.TestCase):
             self.assertIn(f"still in use by node {old.id}; stop that node and start node 7 there", result.stderr)
             self.assertIn("removed", cluster.run_cli("status").stdout)
 
+    @pytest.mark.timing
     def test_without_a_quorum_a_leadership_transfer_fails_fast_and_says_why(self):
         with Cluster(3) as cluster:
             for node in cluster.nodes[1:]:
@@ -186,7 +189,3 @@ class FewDescriptors(unittest.TestCase):
                 for client in clients:
                     client.close()
                 until(node.answers, 10, "there is room again")
-
-
-if __name__ == "__main__":
-    main()

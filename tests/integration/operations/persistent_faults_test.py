@@ -7,9 +7,13 @@ import signal
 import time
 import unittest
 
+import pytest
+
 from tests.chaos.faults import between
-from tests.harness.cluster import LIMITS_MS, TIME_FACTOR, main, until
+from tests.harness.cluster import LIMITS_MS, TIME_FACTOR, until
 from tests.integration.cluster.slow_disks_test import faulty_cluster, repeating, serves
+
+pytestmark = pytest.mark.long
 
 # Findings that would send the operator to the wrong node or resource.
 RESOURCES = {"clock", "cpu-slow", "disk-full", "disk-hangs", "disk-slow", "link", "link-slow", "snapshot"}
@@ -164,7 +168,3 @@ class PersistentFaults(unittest.TestCase):
             node.start()
             node.delay_syncs(0.1 * TIME_FACTOR)
             until(node.answers, 10, "the node has started within 100 syncs")
-
-
-if __name__ == "__main__":
-    main()

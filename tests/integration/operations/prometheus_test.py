@@ -9,8 +9,12 @@ import urllib.error
 import urllib.parse
 import urllib.request
 
+import pytest
+
 from tests.harness.certificates import Authority
-from tests.harness.cluster import HOST, ROOT, TIME_FACTOR, ClusterTestCase, die_with_parent, main, until
+from tests.harness.cluster import HOST, ROOT, ClusterTestCase, die_with_parent, patience, until
+
+pytestmark = pytest.mark.long
 
 RULES = os.path.join(ROOT, "packaging", "prometheus", "raftkv.rules.yml")
 ONE_SHARD_METRIC = r"raftkv_(?!shard_)\w+"  # tests/integration/shards/monitoring_test.py looks for the others
@@ -83,7 +87,7 @@ class Prometheus(ClusterTestCase):
 
     def end(self):
         self.process.terminate()
-        self.process.wait(timeout=20 * TIME_FACTOR)
+        self.process.wait(timeout=patience(20))
 
     def listens(self):
         """The address in Prometheus's log, because the kernel has chosen the port."""
@@ -93,14 +97,14 @@ class Prometheus(ClusterTestCase):
 
     def answers(self):
         try:
-            with urllib.request.urlopen(f"http://{self.address}/-/ready", timeout=5 * TIME_FACTOR):
+            with urllib.request.urlopen(f"http://{self.address}/-/ready", timeout=patience(5)):
                 return True
         except urllib.error.HTTPError:
             return False
 
     def ask(self, path, **parameters):
         url = f"http://{self.address}/api/v1/{path}?{urllib.parse.urlencode(parameters)}"
-        with urllib.request.urlopen(url, timeout=10 * TIME_FACTOR) as response:
+        with urllib.request.urlopen(url, timeout=patience(10)) as response:
             return json.load(response)["data"]
 
     def told(self, words):
@@ -157,7 +161,3 @@ class Alerts(unittest.TestCase):
     def test_each_fires_when_there_is_a_reason_and_only_then(self):
         told = subprocess.run(["promtool", "test", "rules", RULES.replace(".yml", ".test.yml")], capture_output=True, text=True)
         self.assertEqual(told.returncode, 0, told.stderr)
-
-
-if __name__ == "__main__":
-    main()

@@ -11,11 +11,15 @@ import threading
 import unittest
 from pathlib import Path
 
+import pytest
+
 from tests.harness.archiver import offline, time_between_writes
 from tests.harness.certificates import Authority
-from tests.harness.cluster import BUILD_DIR, CLI, HOST, PATIENCE, ROOT, SERVER, TIME_FACTOR, Cluster, die_with_parent, main, until
+from tests.harness.cluster import BUILD_DIR, CLI, HOST, ROOT, SERVER, Cluster, die_with_parent, patience, timeout_flags, until
 from tests.harness.pages import blocks_of, commands_in, filled
 from tests.harness.wire import Connection, ConnectionLost
+
+pytestmark = pytest.mark.long
 
 STAND_INS = {
     "systemctl": 'echo "$MACHINE $*" >"$SITE/request"; exit "$(cat "$SITE/reply")"',
@@ -63,7 +67,7 @@ class Site:
         node.home.mkdir()
         node.data_dir, node.settings = str(node.home / "data"), node.home / "raftkv.conf"
         node.log_path = node.home / "server.log"
-        node.arguments = lambda: [SERVER, f"--config={node.settings}", *PATIENCE]
+        node.arguments = lambda: [SERVER, f"--config={node.settings}", *timeout_flags()]
         text = Path(ROOT, "packaging/raftkv.conf").read_text()
         node.settings.write_text(text + self.settings)
         self.set(node, f"node_id = {node.id}\ncluster = {self.cluster.members}\nstandalone_listen = {HOST}:{node.single_port}\n")
@@ -117,7 +121,7 @@ class Site:
 
     def listens(self, node):
         with contextlib.suppress(OSError, ConnectionLost), Connection(node.address, 5, self.cluster.tls) as connection:
-            return connection.call("PING")
+            return connection.call("PING") is not None  # NOAUTH counts too
 
     def environment(self, node, user):
         machine = next(name for name, each in self.machines.items() if each is node)
@@ -129,7 +133,7 @@ class Site:
         """Runs commands of a page on that node's machine. Returns their output."""
         commands = filled(commands, self.examples(node) | (replacements or {}))
         done = subprocess.run(
-            ["bash", "-ec", commands], cwd=node.home, env=self.environment(node, user), timeout=120 * TIME_FACTOR,
+            ["bash", "-ec", commands], cwd=node.home, env=self.environment(node, user), timeout=patience(120),
             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
         )  # fmt: skip
         assert done.returncode == code, f"{commands}ended with {done.returncode}:\n{done.stdout}"
@@ -342,7 +346,3 @@ class RecoveryPages(unittest.TestCase):
         for machine in site.cluster.nodes:
             machine.start()
         site.check()
-
-
-if __name__ == "__main__":
-    main()

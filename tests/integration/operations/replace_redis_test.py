@@ -13,20 +13,19 @@ import time
 import unittest
 from pathlib import Path
 
+import pytest
+
 from tests.harness.beside_redis import start_redis
 from tests.harness.certificates import Authority
-from tests.harness.cluster import BUILD_DIR, CLI, HOST, ROOT, SERVER, TIME_FACTOR, Cluster, address_from_outside, die_with_parent, main, until
-from tests.harness.own_network import enter_own_network
+from tests.harness.cluster import BUILD_DIR, CLI, HOST, ROOT, SERVER, TIME_FACTOR, Cluster, die_with_parent, until
+from tests.harness.own_network import OUTSIDE_ADDRESS
 from tests.harness.shards import ShardedCluster
 from tests.harness.wire import Connection, ConnectionLost
 
+pytestmark = pytest.mark.own_network
+
 READY = "Ready to accept connections"
 SECONDS = 30 * TIME_FACTOR
-
-
-def setUpModule():
-    if not enter_own_network():
-        raise unittest.SkipTest("the default ports need a network namespace")
 
 
 def call(*words, port=6379, host=HOST, login=(), tls=None):
@@ -92,6 +91,7 @@ class InFolder(unittest.TestCase):
 
 
 class Directives(InFolder):
+    @pytest.mark.quick
     def test_files_and_arguments_are_read_as_by_redis(self):
         self.write("state/10.conf", "MaxClients 70", "timeout 5", "client-output-buffer-limit pubsub 1mb 0 0")
         conf = self.write(
@@ -221,9 +221,8 @@ class Ports(InFolder):
         node = self.start()
         self.assertEqual(listening_ports(), {6379, 7001, 8001, 17001})
         self.assertEqual(setting("cluster-enabled"), "no")
-        if outside := address_from_outside():
-            with Connection((outside, 6379)) as stranger:
-                self.assertIn("DENIED", stranger.read())
+        with Connection((OUTSIDE_ADDRESS, 6379)) as stranger:
+            self.assertIn("DENIED", stranger.read())
         with self.assertRaises(ConnectionLost):
             call("SHUTDOWN")
         self.assertEqual(node.wait(SECONDS), 0)
@@ -342,6 +341,7 @@ class ClusterWideSettings(InFolder):
 
 
 class ExistingData(InFolder):
+    @pytest.mark.quick
     def test_a_dump_is_imported_once_and_stays_untouched(self):
         dump = self.leave_redis_data()
         before = dump.read_bytes()
@@ -421,7 +421,3 @@ class ExistingData(InFolder):
         self.start("valkey-server", self.write("redis.conf", "dir ./", "protected-mode yes", "bind 127.0.0.1"), flag)
         self.assertEqual([call("LLEN", "jobs"), setting("protected-mode")], [3, "yes"])
         self.assertEqual(listening_ports(), {6379})
-
-
-if __name__ == "__main__":
-    main()

@@ -14,14 +14,14 @@ import unittest
 from pathlib import Path
 
 from tests.harness.certificates import Authority
-from tests.harness.cluster import BUILD_DIR, CLI, HOST, ROOT, SERVER, TIME_FACTOR, die_with_parent, free_port_base, main, until
+from tests.harness.cluster import BUILD_DIR, CLI, HOST, ROOT, SERVER, die_with_parent, free_port_base, patience, until
 from tests.harness.wire import Connection
 
 CLEAN = {name: value for name, value in os.environ.items() if not re.match("RAFTKV_|REDISCLI_|WATCHDOG_|JOURNAL_", name)}
 
 
 def run(*command, **variables):
-    return subprocess.run(command, env={**CLEAN, **variables}, capture_output=True, text=True, timeout=90 * TIME_FACTOR)
+    return subprocess.run(command, env={**CLEAN, **variables}, capture_output=True, text=True, timeout=patience(90))
 
 
 class WithFolder(unittest.TestCase):
@@ -39,7 +39,7 @@ class Service(WithFolder):
         self.log = self.folder / "log"
         self.systemd = self.enterContext(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
         self.systemd.bind(str(self.folder / "notify"))
-        self.systemd.settimeout(30 * TIME_FACTOR)
+        self.systemd.settimeout(patience(30))
 
     def write(self, *lines):
         self.settings.write_text(f"listen = {HOST}:{self.port}\ndata_dir = {self.folder}/data\n" + "\n".join(lines) + "\n")
@@ -77,11 +77,11 @@ class Service(WithFolder):
         except (TimeoutError, BlockingIOError):
             return True
         finally:
-            self.systemd.settimeout(30 * TIME_FACTOR)
+            self.systemd.settimeout(patience(30))
         return False
 
     def call(self, *command):
-        with Connection((HOST, self.port), 30 * TIME_FACTOR) as client:
+        with Connection((HOST, self.port), patience(30)) as client:
             return client.call(*command)
 
     def reload(self):
@@ -100,13 +100,13 @@ class Service(WithFolder):
         self.assertIn("n2", self.hear("STATUS=")[-1])
         self.process.terminate()
         self.hear("STOPPING=1")
-        self.assertEqual(self.process.wait(timeout=30 * TIME_FACTOR), 0)
+        self.assertEqual(self.process.wait(timeout=patience(30)), 0)
 
     def test_a_start_that_fails_is_never_ready(self):
         self.write("log_format = json")
         (self.folder / "data").write_text("not a directory")
         self.start()
-        self.assertEqual(self.process.wait(timeout=30 * TIME_FACTOR), 1)
+        self.assertEqual(self.process.wait(timeout=patience(30)), 1)
         self.assertTrue(self.is_silent_for(0))
         last = json.loads(self.log.read_text().splitlines()[-1])
         self.assertEqual(last["level"], "error")
@@ -269,7 +269,3 @@ class Manuals(WithFolder):
         self.assertEqual(self.completed("raftkv-cli", "backup", "l"), ["list"])
         self.assertEqual(self.completed("raftkv-cli", "backup", "--fol"), ["--follow"])
         self.assertEqual(self.completed("raftkv-server", "--log_f"), ["--log_format="])
-
-
-if __name__ == "__main__":
-    main()

@@ -10,8 +10,8 @@ import sys
 import tempfile
 import unittest
 
-from tests.harness.cluster import BUILD_DIR, CLI, HOST, SCRIPTS, SENTINEL_OFFSET, SERVER, SINGLE_OFFSET, TIME_FACTOR
-from tests.harness.cluster import Cluster, die_with_parent, free_port_base, main, until
+from tests.harness.cluster import BUILD_DIR, CLI, HOST, SCRIPTS, SENTINEL_OFFSET, SERVER, SINGLE_OFFSET, TIME_FACTOR, patience
+from tests.harness.cluster import Cluster, die_with_parent, free_port_base, until
 from tests.harness.wire import Connection
 
 # A server whose main thread exits first. The last thread of a real server needs this time to free a large dataset.
@@ -42,8 +42,8 @@ class Scripts(unittest.TestCase):
             capture_output=True,
             text=True,
             stdin=subprocess.DEVNULL,
-            timeout=seconds * TIME_FACTOR,
-            env={**os.environ, "RAFTKV_BUILD_DIR": BUILD_DIR},
+            timeout=patience(seconds),
+            env={**os.environ, "RAFTKV_BUILD_DIR": BUILD_DIR, "RAFTKV_START_TIMEOUT": str(round(patience(30)))},
             user=user,
         )
         return result.returncode, result.stdout, result.stderr
@@ -136,7 +136,7 @@ class Scripts(unittest.TestCase):
     def test_shards_start_grow_and_keep_their_data(self):
         def cli(*words):
             command = [CLI, *words, "--nodes", f"{HOST}:{self.port}", "--cacert", f"{self.dir}/tls/ca.crt"]
-            return subprocess.run(command, capture_output=True, text=True, timeout=60 * TIME_FACTOR).stdout
+            return subprocess.run(command, capture_output=True, text=True, timeout=patience(60)).stdout
 
         def shards():
             return [(shard["slot_count"], shard["leader"]) for shard in json.loads(cli("shards", "--json"))["shards"]]
@@ -297,12 +297,12 @@ class Scripts(unittest.TestCase):
         replace = subprocess.run(
             [CLI, "members", "replace", "--nodes", nodes, "--id", "3", "--new_id", "6",
              "--client", f"{HOST}:{self.port + 4}", "--peer", f"{HOST}:{self.port + 10004}"],
-            capture_output=True, text=True, timeout=60 * TIME_FACTOR,
+            capture_output=True, text=True, timeout=patience(60),
         )  # fmt: skip
         self.assertEqual(replace.returncode, 0, replace)
         code, out, err = self.stop()
         self.assertIn("Stopped 4 nodes", out, err)
-        self.assertEqual(by_hand.wait(timeout=10), 0)
+        self.assertEqual(by_hand.wait(timeout=patience(10)), 0)
         for known in (True, False):
             if not known:  # as after a power failure
                 self.assertEqual(self.stop()[0], 0)
@@ -399,7 +399,3 @@ class CommandLineClient(unittest.TestCase):
             self.assertEqual(bench.returncode, 0, bench)
             self.assertRegex(bench.stdout, r"writes=50 throughput=[0-9.]+ops/sec p50=[0-9.]+ms p99=[0-9.]+ms")
             until(lambda: cluster.wait_leader().answers(), 5, "the leader answers")
-
-
-if __name__ == "__main__":
-    main()

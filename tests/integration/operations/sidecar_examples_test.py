@@ -10,11 +10,12 @@ import tempfile
 import unittest
 from pathlib import Path
 
+import pytest
 import yaml
 
 from tests.harness.certificates import Authority
-from tests.harness.cluster import BUILD_DIR, HOST, ONE_LEADER, ROOT, TIME_FACTOR, Cluster, die_with_parent, free_port_base, main, until
-from tests.harness.pages import blocks_of, filled, section_of
+from tests.harness.cluster import BUILD_DIR, HOST, ONE_LEADER, ROOT, Cluster, die_with_parent, free_port_base, patience, until
+from tests.harness.pages import blocks_of, filled, section_of, steps_in
 from tests.harness.sidecar import Sidecar, count_in
 
 PAGE = "../using/sidecar.md"
@@ -35,6 +36,7 @@ class Example(unittest.TestCase):
         return output.read_text
 
 
+@pytest.mark.quick
 class Readme(Example):
     def test_the_counter_is_exact_although_the_leader_is_killed(self):
         cluster = self.enterContext(Cluster(3, ONE_LEADER))
@@ -46,17 +48,17 @@ class Readme(Example):
         (self.home / "run/addresses").write_text(cluster.node_list)
 
         (session,) = blocks_of("../../README.md", "A failover without errors")
-        (start, ready), *steps = re.findall(r"^\$ (.*)\n((?:[^$].*\n)*)", filled(session, {"6400": free_port_base(1)}), re.MULTILINE)
+        (start, ready), *steps = steps_in(filled(session, {"6400": free_port_base(1)}))
         printed = self.spawn(["bash", "-c", "exec " + start.removesuffix("&")])
         self.assertEqual(until(printed, 20, "the proxy is ready"), ready)
 
         def replies_at_the_kill():
-            leader.process.wait(30 * TIME_FACTOR)
+            leader.process.wait(patience(30))
             return count_in((self.home / "run/replies").read_text())
 
         killed_after = self.enterContext(concurrent.futures.ThreadPoolExecutor()).submit(replies_at_the_kill)
         for command, output in steps:
-            done = subprocess.run(["bash", "-c", command], cwd=self.home, capture_output=True, text=True, timeout=150 * TIME_FACTOR)
+            done = subprocess.run(["bash", "-c", command], cwd=self.home, capture_output=True, text=True, timeout=patience(150))
             self.assertEqual((done.returncode, done.stdout, done.stderr), (0, output, ""), command)
         self.assertIn(killed_after.result(), range(1, 10_000), "the leader was not killed during the run")
 
@@ -146,7 +148,3 @@ class Manual(unittest.TestCase):
             served = re.findall(r"^raftkv_proxy_(\w+)", proxy.get("/metrics")[1], re.MULTILINE)
         first_cells = re.findall(r"^\|[^|]*", section_of(PAGE, "Health and metrics"), re.MULTILINE)
         self.assertCountEqual(re.findall(r"`(\w+)`", "".join(first_cells)), served)
-
-
-if __name__ == "__main__":
-    main()

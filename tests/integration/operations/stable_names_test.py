@@ -13,7 +13,7 @@ import urllib.request
 from pathlib import Path
 
 from tests.chaos.migration import Migrate, Source
-from tests.harness.cluster import CLI, HOST, ONE_LEADER, ROOT, SERVER, TIME_FACTOR, Cluster, main, until
+from tests.harness.cluster import CLI, HOST, ONE_LEADER, ROOT, SERVER, TIME_FACTOR, Cluster, patience, until
 from tests.harness.shards import ShardedCluster
 from tests.harness.sidecar import Sidecar
 
@@ -23,7 +23,7 @@ INTERNAL_FLAGS = ("--restore", "--list_backup", "--print_")
 
 
 def printed(*command):
-    return subprocess.run(command, check=True, capture_output=True, encoding="utf-8", timeout=60).stdout
+    return subprocess.run(command, check=True, capture_output=True, encoding="utf-8", timeout=patience(60)).stdout
 
 
 def json_paths(value, path=""):
@@ -47,7 +47,7 @@ def info_names(node):
 
 
 def metrics(node):
-    with urllib.request.urlopen(f"http://{HOST}:{node.http_port}/metrics", timeout=10 * TIME_FACTOR) as response:
+    with urllib.request.urlopen(f"http://{HOST}:{node.http_port}/metrics", timeout=patience(10)) as response:
         return response.read().decode()
 
 
@@ -217,7 +217,3 @@ class Metrics(unittest.TestCase):
             found = series(metrics(cluster.nodes[0]))
         self.assertIn(("raftkv_db_keys", '{db="db1"}'), found)
         self.assertCountEqual(found, set(found))
-
-
-if __name__ == "__main__":
-    main()

@@ -10,7 +10,7 @@ import time
 import unittest
 
 from tests.chaos.chaos_cluster import Proxy
-from tests.harness.cluster import HOST, SERVER, Node, main, until
+from tests.harness.cluster import HOST, SERVER, Node, until
 from tests.harness.pages import blocks_of, commands_in, filled
 from tests.harness.shards import ShardedCluster
 from tests.harness.wire import Connection, ConnectionLost
@@ -187,7 +187,3 @@ class StandbyOfShards(unittest.TestCase):
         created = self.lose_the_region(second_learner_sees_the_move=False)
         self.assertNotEqual(created.returncode, 0, created)
         self.assertIn("none of these shards owns slots 3300", " ".join(created.stderr.split()))
-
-
-if __name__ == "__main__":
-    main()

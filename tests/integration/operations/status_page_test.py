@@ -2,7 +2,7 @@
 
 To renew the pictures in docs/pictures, the README's included, run this on an idle machine. It takes three minutes.
 
-    /usr/bin/python3 -B -m tests.integration.operations.status_page_test --docs
+    RAFTKV_RENEW_PICTURES=1 scripts/test.sh operations/status_page -- -k while_nodes_fail
 """
 
 import json
@@ -14,12 +14,16 @@ import sys
 import threading
 import time
 
-from tests.harness.cluster import BUILD_DIR, CLI, HOST, ROOT, TIME_FACTOR, ClusterTestCase, die_with_parent, main, until, waited_s
+import pytest
+
+from tests.harness.cluster import BUILD_DIR, CLI, HOST, ROOT, TIME_FACTOR, ClusterTestCase, die_with_parent, patience, until, waited_s
 from selenium import webdriver
 from selenium.webdriver.chrome.service import Service
 from selenium.webdriver.common.by import By
 from tests.harness.shards import ShardedCluster
 from tests.harness.wire import ConnectionLost, ErrorReply
+
+pytestmark = [pytest.mark.long, pytest.mark.timing]
 
 DOCS = os.path.join(ROOT, "docs", "pictures")
 WIDE = {"width": 1120, "height": 900, "deviceScaleFactor": 1.5, "mobile": False}
@@ -96,13 +100,13 @@ class Traffic:
 
     def stop(self):
         self.stopping.set()
-        self.thread.join(timeout=70 * TIME_FACTOR)
+        self.thread.join(timeout=patience(70))
 
 
 class PageTestCase(ClusterTestCase):
     NODES = 3
     FLAGS = ("--maxmemory=256mb", "--sentinel_name=orders")
-    FOR_DOCS = False
+    FOR_DOCS = "RAFTKV_RENEW_PICTURES" in os.environ
 
     def setUp(self):
         super().setUp()
@@ -390,11 +394,3 @@ class PageWithPassword(PageTestCase):
     def change_password(self, node, password):
         self.cluster.write_passwords(password)
         node.process.send_signal(signal.SIGHUP)
-
-
-if __name__ == "__main__":
-    if "--docs" in sys.argv:
-        sys.argv.remove("--docs")
-        Page.FOR_DOCS = True
-        sys.argv.append("Page." + "test_it_shows_what_is_wrong_while_nodes_fail_and_come_back")
-    main()

@@ -4,7 +4,7 @@ import json
 import os
 import tempfile
 
-from tests.harness.cluster import ONE_LEADER, ClusterTestCase, main
+from tests.harness.cluster import ONE_LEADER, ClusterTestCase
 from tests.integration.storage.rdb_test import CONTAINERS, FUTURE, LIBRARY, VALUES, StockRedis
 
 
@@ -81,7 +81,3 @@ class Tools(ClusterTestCase):
                 self.assertEqual(figures["writes"] + figures["reads"], 200)
                 if name in sizes:
                     self.assertEqual(self.ours.call(sizes[name], f"bench:{name}:{0:012}"), 3)
-
-
-if __name__ == "__main__":
-    main()

@@ -11,7 +11,9 @@ import subprocess
 import termios
 import time
 
-from tests.harness.cluster import CLI, TIME_FACTOR, ClusterTestCase, die_with_parent, main, until
+import pytest
+
+from tests.harness.cluster import CLI, TIME_FACTOR, ClusterTestCase, die_with_parent, patience, until
 
 
 class Terminal:
@@ -55,7 +57,7 @@ class Terminal:
 
     def end(self):
         """Returns the exit code. The command must have restored the terminal."""
-        code = self.process.wait(timeout=10 * TIME_FACTOR)
+        code = self.process.wait(timeout=patience(10))
         self.read()
         if not self.text.endswith("\x1b[?25h\x1b[?1049l"):
             raise AssertionError(f"the screen is not given back: {self.text[-40:]!r}")
@@ -88,6 +90,7 @@ class Watch(ClusterTestCase):
         self.assertEqual(terminal.end(), 0)
         lost.start()
 
+    @pytest.mark.timing
     def test_it_exits_cleanly_on_ctrl_c_and_signals(self):
         for end in (lambda t: t.press(b"\x03"), lambda t: t.process.send_signal(signal.SIGTERM)):
             terminal = self.watch()
@@ -107,7 +110,3 @@ class Watch(ClusterTestCase):
                 if sentences == 2:
                     break
             process.kill()
-
-
-if __name__ == "__main__":
-    main()

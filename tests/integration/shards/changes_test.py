@@ -6,7 +6,7 @@ import re
 
 from tests.harness.archiver import offline, online
 from tests.harness.background_cli import BackgroundCli
-from tests.harness.cluster import ONE_LEADER, main, until
+from tests.harness.cluster import ONE_LEADER, until
 from tests.harness.shards import ShardedCluster, shard_state
 from tests.integration.operations.changes_test import ChangesTestCase, events_of, printed_events, streams_of
 from tests.integration.shards.resharding_test import Counter
@@ -160,7 +160,3 @@ class Parts(ChangesTestCase):
         for tag in ("{3}", "{0}"):
             self.write(tag + "after")
             self.assertEqual([event.get("key") for event in events_of(self.cluster, "changes:" + tag)], [None, tag + "before", tag + "after"])
-
-
-if __name__ == "__main__":
-    main()

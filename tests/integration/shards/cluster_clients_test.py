@@ -10,12 +10,16 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from pathlib import Path
 
+import pytest
+
 from tests.compat.apps import apps
-from tests.harness.cluster import ROOT, TIME_FACTOR, LeaderClient, die_with_parent, main, until
+from tests.harness.cluster import ROOT, LeaderClient, die_with_parent, patience, until
 from tests.harness.node_clients import install_newest_node_clients, install_node_packages
 from tests.harness.redis_py import install_newest_redis_py
 from tests.harness.shards import ShardedCluster
 from tests.harness.wire import ConnectionLost
+
+pytestmark = pytest.mark.long
 
 NODE_CLIENTS = ("ioredis", "node-redis", "valkey-glide")
 needs_micromamba = unittest.skipUnless(shutil.which("micromamba"), "micromamba installs the newest redis-py from conda-forge")
@@ -46,7 +50,7 @@ class Resharding(unittest.TestCase):
 
     def check_redis_benchmark(self):
         command = ["redis-benchmark", "--cluster", "-p", self.port, "-t", "set,get,incr,mset", "-n", "2000", "-r", "1000", "-c", "8", "-q"]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=60 * TIME_FACTOR)
+        done = subprocess.run(command, capture_output=True, text=True, timeout=patience(60))
         self.assertEqual((done.returncode, done.stderr), (0, ""), done.stdout)
         self.assertIn("Cluster has 4 master nodes", done.stdout)
         self.assertEqual(done.stdout.count("requests per second"), 4)
@@ -69,7 +73,7 @@ class Resharding(unittest.TestCase):
         for program in self.programs.values():
             program.stdin.close()
         for name, program in self.programs.items():
-            self.assertEqual(program.wait(60 * TIME_FACTOR), 0, name)
+            self.assertEqual(program.wait(patience(60)), 0, name)
 
 
 @needs_micromamba
@@ -123,7 +127,3 @@ class ChangeStreams(unittest.TestCase):
         self.check_readers()
         self.sharded.shards[2].wait_leader().kill()
         self.check_readers()
-
-
-if __name__ == "__main__":
-    main()

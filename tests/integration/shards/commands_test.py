@@ -4,7 +4,7 @@ import json
 import subprocess
 import unittest
 
-from tests.harness.cluster import CLI, die_with_parent, main, until
+from tests.harness.cluster import CLI, die_with_parent, until
 from tests.harness.shards import ShardedCluster
 
 
@@ -85,7 +85,3 @@ class TwoShards(unittest.TestCase):
         finally:
             self.nodes[2].start()
             until(lambda: self.sharded.run_cli("status").returncode == 0, 20, "all shards serve")
-
-
-if __name__ == "__main__":
-    main()

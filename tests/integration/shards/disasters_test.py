@@ -10,7 +10,7 @@ import time
 from pathlib import Path
 from unittest import mock
 
-from tests.harness.cluster import BUILD_DIR, ROOT, Cluster, main, until
+from tests.harness.cluster import BUILD_DIR, ROOT, Cluster, until
 from tests.harness.firewall import Firewall
 from tests.harness.shards import ShardedCluster, grant_token, shard_state
 from tests.integration.shards.files_test import LIBRARY, FilesTestCase, contents, offline
@@ -293,10 +293,8 @@ class OneView(FilesTestCase):
 
         others = [node for node in sharded.nodes if node is not dead]
         until(lambda: all(map(is_marked, others)), 10, "all agree", pause=0.1)
-        self.assertRegex(status(others[0])["findings"][0]["what"], "^Shard 2 reports: .* In shard 1, .* Do not stop any node")
+        # On a busy machine, a warning about a starved node may come first for a while.
+        headline = "Shard 2 reports: .* In shard 1, .* Do not stop any node"
+        until(lambda: re.match(headline, status(others[0])["findings"][0]["what"]), 20, headline, pause=0.5)
         dead.start()
         until(lambda: all(dead.port in [entry[1] for entry in node.call("CLUSTER", "SLOTS")[1][2:]] for node in others), 20, "it is back")
-
-
-if __name__ == "__main__":
-    main()

@@ -5,13 +5,16 @@ import shutil
 import subprocess
 from unittest import mock, skipUnless
 
+import pytest
+
 from tests.harness.background_cli import BackgroundCli
-from tests.harness.cluster import main
 from tests.harness.firewall import Firewall
 from tests.harness.runbook import RunbookTestCase, keys_in
 from tests.harness.shards import ShardedCluster, shard_state
 from tests.harness.wire import moved_to
 from tests.integration.shards.monitoring_test import fetch, status
+
+pytestmark = pytest.mark.long
 
 
 class Conflicts(RunbookTestCase):
@@ -65,6 +68,7 @@ class Conflicts(RunbookTestCase):
             self.eventually(lambda: "could not connect" in drill.nodes[0].log_tail(), "the drill has called production")
             self.assert_recovered()
 
+    @pytest.mark.ci
     def test_a_shard_that_lost_only_writes_stops_and_serves_again_with_its_current_disks(self):
         self.start(2)
         self.copy_disks(2)
@@ -98,6 +102,7 @@ class Conflicts(RunbookTestCase):
             self.must("shards remove 2")
         self.assertEqual(shard_state(self.shards[1])["phase"], "single")
 
+    @pytest.mark.ci
     def test_a_backup_that_predates_sharding_supersedes_the_cluster_that_the_operator_names(self):
         self.start(1)
         self.write(b"first")
@@ -109,6 +114,7 @@ class Conflicts(RunbookTestCase):
         self.change("create --supersede", 1)
         self.assert_recovered()
 
+    @pytest.mark.ci
     def test_a_shard_that_is_newer_than_the_backup_is_found_through_stopped_shards(self):
         self.start(2)
         self.write(b"first")
@@ -198,6 +204,7 @@ class Conflicts(RunbookTestCase):
         self.change("create --supersede", 1, 2)
         self.assert_recovered()
 
+    @pytest.mark.ci
     def test_an_empty_shard_1_that_waits_to_join_takes_no_write(self):
         self.start(2, flags=["--wait_to_join"])
         self.write(b"first")
@@ -306,6 +313,7 @@ class DryRuns(RunbookTestCase):
         self.stop(2)
         self.assertIn("Warning: shard 2", self.must(f"shards add {self.sharded.start_shard(3).node_list}"))
 
+    @pytest.mark.ci
     def test_a_replacement_that_lacks_a_rule_with_a_hash_tag_is_refused(self):
         self.start(2)
         self.write(b"first")
@@ -336,6 +344,7 @@ class DryRuns(RunbookTestCase):
 
 
 class Advice(RunbookTestCase):
+    @pytest.mark.ci
     def test_a_survivor_that_missed_a_move_keeps_its_newer_keys(self):
         self.start(2, nodes=3)
         self.write(b"first")
@@ -350,6 +359,7 @@ class Advice(RunbookTestCase):
         self.expected.update(dict.fromkeys(keys_in("0-2999"), b"first"))
         self.assert_recovered()
 
+    @pytest.mark.ci
     def test_an_undone_replacement_first_saves_the_keys_of_moved_slots(self):
         self.start(2)
         self.write(b"first")
@@ -389,6 +399,7 @@ class Advice(RunbookTestCase):
         self.start_afresh(1, self.restore(1))
         self.assertEqual(self.read(), self.expected)
 
+    @pytest.mark.ci
     def test_a_reader_notices_that_its_stream_was_lost(self):
         self.start(2)
         part = self.must("changes create changes --parts=2").split()[1]
@@ -401,7 +412,3 @@ class Advice(RunbookTestCase):
             self.assertIn("has no part for slots 8192-16383", output)
         self.assertEqual(reader.exit_code(), 1)
         self.assertIn("no longer exists", reader.output())
-
-
-if __name__ == "__main__":
-    main()

@@ -15,9 +15,13 @@ import threading
 import unittest
 import unittest.mock
 
-from tests.harness.cluster import BUILD_DIR, CLI, SERVER, Cluster, die_with_parent, main, until
+import pytest
+
+from tests.harness.cluster import BUILD_DIR, CLI, SERVER, Cluster, die_with_parent, patience, until
 from tests.harness.shards import ShardedCluster, shard_state
 from tests.harness.wire import ErrorReply
+
+pytestmark = pytest.mark.long
 
 LIBRARY = "#!lua name=greetings\nredis.register_function('greet', function() return 'hello' end)"
 
@@ -136,6 +140,7 @@ class FixedSlots(FilesTestCase):
             self.assertEqual(done.result().returncode, 0, done.result().stderr)
             self.assertTrue(target.call("GET", "large") == self.data[b"large"])
 
+    @pytest.mark.ci
     def test_an_export_from_a_slow_node_does_not_succeed_with_one_shard(self):
         self.start(2)
         process = self.shards[1].nodes[0].process
@@ -143,6 +148,8 @@ class FixedSlots(FilesTestCase):
         threading.Timer(1.5, process.send_signal, [signal.SIGCONT]).start()  # just after the question for other shards has timed out
         done = self.sharded.run_cli("export", "--out", f"{self.folder}/dump.rdb")
         self.assertEqual(done.returncode == 0, len(self.files("dump")) == 2, done.stderr)
+        if done.returncode != 0:
+            self.assertIn("contains only the keys of shard 1", done.stderr)
 
     def test_a_restored_shard_serves_nothing_also_with_its_old_shard_id(self):
         old_id = "ab" * 20
@@ -156,7 +163,7 @@ class FixedSlots(FilesTestCase):
             node.terminate()
             force = [SERVER, "--force_new_cluster", "--yes_i_accept_data_loss", *node.arguments()[1:]]
             subprocess.run(force, check=True, capture_output=True)
-            self.assertNotEqual(subprocess.run(node.arguments(), capture_output=True, timeout=60).returncode, 0)
+            self.assertNotEqual(subprocess.run(node.arguments(), capture_output=True, timeout=patience(60)).returncode, 0)
             old.shards[1].flags.remove(f"--shard_id={old_id}")
             node.start()
             self.assertEqual(shard_state(old.shards[1])["phase"], "detached")
@@ -171,7 +178,7 @@ class FixedSlots(FilesTestCase):
         node = self.shards[1].nodes[0]
         node.kill()
         shutil.rmtree(node.data_dir)
-        done = subprocess.run([*node.arguments(), f"--import_rdb={self.files('dump')[1]}"], capture_output=True, text=True, timeout=60)
+        done = subprocess.run([*node.arguments(), f"--import_rdb={self.files('dump')[1]}"], capture_output=True, text=True, timeout=patience(60))
         self.assertIn("contains the data of shard 2, but this node belongs to shard 1", done.stderr)
 
     def test_list_shows_the_times_that_all_shards_have_and_a_refused_time_leads_to_them(self):
@@ -252,6 +259,7 @@ class FixedSlots(FilesTestCase):
         self.assertEqual(len(self.cli("backup", "end", self.archive)["shards"]), 3)
         self.assertEqual(self.sharded.run_cli("backup", "end", self.archive).returncode, 1)
 
+    @pytest.mark.ci
     def test_a_backup_restores_all_shards_and_misses_none_silently(self):
         self.start(2)
         archives = [one["archive"] for one in self.cli("backup", "--to", self.archive)["shards"]]
@@ -476,7 +484,3 @@ class MovingSlots(FilesTestCase):
         for name in (f"{kind}{number}" for kind in ("exported", "restored") for number in range(rounds)):
             found = self.imported(self.files(name))
             self.assertEqual({key: value for key, value in found.items() if key.startswith(b"key:")}, self.data)
-
-
-if __name__ == "__main__":
-    main()

@@ -7,7 +7,7 @@ import unittest
 
 from tests.chaos.migration import TAGS, Migrate, Source, Writer, anything, cli, script, transaction
 from tests.chaos.migration_resharded import run_campaign
-from tests.harness.cluster import ONE_LEADER, main
+from tests.harness.cluster import ONE_LEADER
 from tests.harness.external_replica import value_of
 from tests.harness.shards import ShardedCluster, grant_token
 from tests.integration.shards.joining_test import LIBRARY
@@ -96,7 +96,3 @@ class IntoTwoShards(unittest.TestCase):
 class Resharded(unittest.TestCase):
     def test_an_interrupted_resharding_is_copied_after_the_steps_that_the_refusals_name(self):
         run_campaign([7, 8])
-
-
-if __name__ == "__main__":
-    main()

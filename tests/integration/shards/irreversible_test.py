@@ -5,10 +5,14 @@ import subprocess
 import unittest
 from pathlib import Path
 
-from tests.harness.cluster import BUILD_DIR, ROOT, main, newest_cluster_version
+import pytest
+
+from tests.harness.cluster import BUILD_DIR, ROOT, newest_cluster_version
 from tests.harness.firewall import Firewall
 from tests.harness.runbook import RunbookTestCase
 from tests.harness.shards import shard_state
+
+pytestmark = pytest.mark.long
 
 # These only read, write keys like any client, or can be undone by another command.
 HARMLESS = {"status", "doctor", "events", "put", "get", "bench", "changes list", "changes follow", "members list", "members add",
@@ -20,6 +24,7 @@ def help_of(*command):
     return subprocess.run([*command, "--help"], capture_output=True, text=True, check=True).stdout
 
 
+@pytest.mark.ci
 class Lists(unittest.TestCase):
     def test_each_command_is_harmless_or_has_a_documented_dry_run(self):
         cli = f"{BUILD_DIR}/raftkv-cli"
@@ -103,7 +108,3 @@ class DryRuns(RunbookTestCase):
         self.assertEqual(self.must("changes delete events --all_parts --dry_run").splitlines(), [first, last, notice])
         self.both_refused("changes delete events", "--all_parts")
         self.assertEqual(self.must("changes list"), before)
-
-
-if __name__ == "__main__":
-    main()

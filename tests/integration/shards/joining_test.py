@@ -4,9 +4,13 @@ import shutil
 import subprocess
 import unittest
 
-from tests.harness.cluster import TIME_FACTOR, main, until
+import pytest
+
+from tests.harness.cluster import TIME_FACTOR, until
 from tests.harness.shards import ShardedCluster, shard_state
 from tests.harness.wire import Connection, ErrorReply
+
+pytestmark = pytest.mark.long
 
 SHORT_TIMEOUT = f"--timeout_ms={round(2000 * TIME_FACTOR)}"
 LIBRARY = "#!lua name=greetings\nredis.register_function('greet', function() return 'hello' end)"
@@ -297,7 +301,3 @@ class AfterALoss(JoiningTestCase):
         self.assert_refused("does not have the keys for slots 5461-16383", "create", self.addresses[0])
         self.assertIn("5461-16383", self.sharded.change("create", self.addresses[0], "--force"))
         self.assertEqual(self.shards[1].call("MGET", self.keys[1], self.keys[2]), [b"old", None])
-
-
-if __name__ == "__main__":
-    main()

@@ -2,7 +2,7 @@
 
 import unittest
 
-from tests.harness.cluster import TIME_FACTOR, main, until
+from tests.harness.cluster import patience, until
 from tests.harness.shards import ShardedCluster
 from tests.harness.wire import Connection, ConnectionLost
 
@@ -19,7 +19,7 @@ def is_closed(connection):
 
 class Logins(unittest.TestCase):
     def connect(self, node):
-        return self.enterContext(Connection(node.address, 10 * TIME_FACTOR))
+        return self.enterContext(Connection(node.address, patience(10)))
 
     def log_in(self, node, password):
         connection = self.connect(node)
@@ -60,7 +60,3 @@ class Logins(unittest.TestCase):
         first.password = "secret"
         sharded.change("add", address, "--force")
         until(lambda: is_closed(stranger), 20, "the new shard closes the connection")
-
-
-if __name__ == "__main__":
-    main()

@@ -8,7 +8,7 @@ import urllib.error
 import urllib.request
 from pathlib import Path
 
-from tests.harness.cluster import HOST, ROOT, TIME_FACTOR, main, until
+from tests.harness.cluster import HOST, ROOT, patience, until
 from tests.harness.shards import ShardedCluster
 from tests.harness.wire import Connection, ConnectionLost, moved_to
 
@@ -16,7 +16,7 @@ from tests.harness.wire import Connection, ConnectionLost, moved_to
 def fetch(node, path):
     """The status and the body."""
     try:
-        with urllib.request.urlopen(f"http://{HOST}:{node.http_port}{path}", timeout=10 * TIME_FACTOR) as response:
+        with urllib.request.urlopen(f"http://{HOST}:{node.http_port}{path}", timeout=patience(10)) as response:
             return response.status, response.read().decode()
     except urllib.error.HTTPError as error:
         with error:
@@ -32,7 +32,7 @@ def has_event(node, text):
 
 
 def at_standalone_port(node):
-    return Connection((HOST, node.single_port), 10 * TIME_FACTOR)
+    return Connection((HOST, node.single_port), patience(10))
 
 
 def mode_at_standalone_port(node):
@@ -99,7 +99,7 @@ class SecondShard(unittest.TestCase):
                 client.read()
         for node in self.sharded.nodes:
             until(lambda node=node: mode_at_standalone_port(node) == "cluster", 10, f"{node} is a seed")
-            with Connection(node.sentinel_address, 10 * TIME_FACTOR) as sentinel:
+            with Connection(node.sentinel_address, patience(10)) as sentinel:
                 until(lambda sentinel=sentinel: "a Redis Cluster client" in str(sentinel.call("SENTINEL", "MASTERS")), 10, "Sentinel refuses")
         with at_standalone_port(self.second) as client:
             until(lambda: moved_to(client.call("GET", "k")) == self.first.wait_leader().address, 10, "it redirects")
@@ -131,9 +131,5 @@ class SecondShard(unittest.TestCase):
         self.assertEqual(fetch(self.second, "/readyz")[0], 503)
         for node in self.first.nodes:
             until(lambda node=node: mode_at_standalone_port(node) == "standalone", 10, f"{node} passes for one Redis")
-            with Connection(node.sentinel_address, 10 * TIME_FACTOR) as sentinel:
+            with Connection(node.sentinel_address, patience(10)) as sentinel:
                 until(lambda sentinel=sentinel: isinstance(sentinel.call("SENTINEL", "MASTERS"), list), 10, "Sentinel answers")
-
-
-if __name__ == "__main__":
-    main()

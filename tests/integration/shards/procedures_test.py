@@ -7,7 +7,7 @@ import subprocess
 import unittest
 from pathlib import Path
 
-from tests.harness.cluster import Cluster, main, until
+from tests.harness.cluster import Cluster, until
 from tests.harness.firewall import Firewall
 from tests.harness.shards import ShardedCluster, shard_state
 from tests.harness.wire import moved_to
@@ -128,7 +128,3 @@ class Procedures(unittest.TestCase):
         self.assertEqual([self.sharded.call("GET", key) for key in self.keys], [b"v", b"v"])
         until(lambda: len(self.shards[other].call("CLUSTER", "NODES").splitlines()) == 4, 10, "the other lists the one node")
         self.assertEqual(self.shards[other].call("ACL", "SETUSER", "later"), "OK")
-
-
-if __name__ == "__main__":
-    main()

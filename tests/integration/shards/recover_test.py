@@ -3,7 +3,6 @@
 import json
 from pathlib import Path
 
-from tests.harness.cluster import main
 from tests.harness.recover import run_recover
 from tests.integration.shards.files_test import FilesTestCase, contents
 
@@ -78,7 +77,3 @@ class Recover(FilesTestCase):
         self.assertIn("contains the data of shard 1", self.recover(1, "restore", "--shard=2", "--from", self.files("dump")[0]))
         self.shards[2].start()
         self.assertEqual(contents(self.sharded), self.data)
-
-
-if __name__ == "__main__":
-    main()

@@ -4,7 +4,7 @@ import threading
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from tests.harness.cluster import ONE_LEADER, main
+from tests.harness.cluster import ONE_LEADER
 from tests.harness.shards import ShardedCluster
 from tests.harness.wire import ErrorReply
 
@@ -126,7 +126,3 @@ class OneShard(unittest.TestCase):
 
 class TwoShards(OneShard):
     SHARDS = 2
-
-
-if __name__ == "__main__":
-    main()

@@ -8,7 +8,7 @@ import time
 import unittest
 from unittest import mock
 
-from tests.harness.cluster import TIME_FACTOR, main, until
+from tests.harness.cluster import SANITIZED, until
 from tests.harness.shards import SLOTS, Mover, grant_token, shard_state
 from tests.integration.cluster.clock_test import NodeWithClock
 from tests.integration.shards.joining_test import SHORT_TIMEOUT
@@ -101,7 +101,7 @@ class Failures(ReshardingTestCase):
         until(lambda: self.target.call("RAFT.IMPORT", "STATE"), 20, "the import has begun")
         self.assert_refused("another 'raftkv-cli shards'", "move", 9000, "--to", 2)
 
-    @unittest.skipIf(TIME_FACTOR > 1, "a sanitizer's runtime must be the first library")
+    @unittest.skipIf(SANITIZED, "not applicable: a sanitizer's runtime must be the first library")
     def test_no_slot_moves_to_a_shard_with_another_clock(self):
         self.start()
         node = self.target.nodes[0]
@@ -112,7 +112,7 @@ class Failures(ReshardingTestCase):
         until(lambda: shard_state(self.target)["time_ms"] > time.time() * 1000 + 1000, 20, "the shard has the wrong time")
         self.assert_refused("ms ahead of shard 1", "move", LOWER, "--to", 2)
 
-    @unittest.skipIf(TIME_FACTOR > 1, "a sanitizer's runtime must be the first library")
+    @unittest.skipIf(SANITIZED, "not applicable: a sanitizer's runtime must be the first library")
     def test_the_source_is_never_paused_for_a_target_that_is_too_slow(self):
         self.start()
         library, switch = (os.path.join(self.target.home, name) for name in ("slow.so", "slow"))
@@ -154,7 +154,3 @@ class Failures(ReshardingTestCase):
         self.assert_refused("OOM", "move", slot_of("b"), "--to", 2)
         until(lambda: self.facts("keys") == [100, 0], 10, "the target has deleted its copy")
         self.assertEqual(self.facts("importing"), ["", ""])
-
-
-if __name__ == "__main__":
-    main()

@@ -10,10 +10,12 @@ import threading
 import time
 import unittest
 
+import pytest
+
 from tests.compat.differential import diff_redis_8, diff_stream
 from tests.harness import any_command
 from tests.harness.beside_redis import rounds, seeds
-from tests.harness.cluster import ONE_LEADER, TIME_FACTOR, main, until
+from tests.harness.cluster import ONE_LEADER, TIME_FACTOR, patience, until
 from tests.harness.external_replica import fields_with_ttls, info, pairs, short_lives
 from tests.harness.shards import SLOTS, ShardedCluster, Mover, shard_state
 from tests.harness.wire import Connection, moved_to
@@ -46,7 +48,7 @@ class Counter(threading.Thread):
                 for _ in range(16):
                     address = owners.get(key, self.address)
                     if address not in connections:
-                        connections[address] = opened.enter_context(Connection(address, 10 * TIME_FACTOR))
+                        connections[address] = opened.enter_context(Connection(address, patience(10)))
                     reply = connections[address].call("INCR", key)
                     if not moved_to(reply):
                         break
@@ -144,12 +146,13 @@ class UnderLoad(ReshardingTestCase):
         self.sharded.change("move", "0-10,11-20", "--to", 2)
         self.assertEqual(self.facts("slots"), ["21-16383", "0-20"])
 
+    @pytest.mark.timing
     def test_redis_cli_searches_a_large_shard_for_keys_of_foreign_slots_quickly(self):
         self.start()
         self.sharded.change("move", LOWER, "--to", 2)
         self.fill("{a}", 300_000)
         check = ["redis-cli", "--cluster", "check", "%s:%d" % self.source.wait_leader().address]
-        subprocess.run([*check, "--cluster-search-multiple-owners"], check=True, capture_output=True, timeout=40 * TIME_FACTOR)
+        subprocess.run([*check, "--cluster-search-multiple-owners"], check=True, capture_output=True, timeout=patience(40))
 
     def test_opposite_movers_both_end(self):
         self.start()
@@ -324,6 +327,7 @@ class ExactCopies(ReshardingTestCase):
         self.source.call("SET", "{b}" + "k" * 3_000_000, "v")
         self.assert_refused("(key '{b}kkk", "move", LOWER, "--to", 2)
 
+    @pytest.mark.quick
     def test_only_the_keys_of_the_slots_move_in_all_databases(self):
         self.start()
         client = self.enterContext(self.source.wait_leader().connect())
@@ -347,7 +351,3 @@ class ExactCopies(ReshardingTestCase):
 def is_large_number(word):
     """As an offset or a capacity it would make a value of hundreds of megabytes."""
     return isinstance(word, str) and word.isdigit() and 1_000_000 <= int(word) < 1 << 33
-
-
-if __name__ == "__main__":
-    main()

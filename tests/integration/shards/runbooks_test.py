@@ -6,12 +6,16 @@ import itertools
 import json
 import re
 
+import pytest
+
 from tests.chaos.migration import Source
-from tests.harness.cluster import main, newest_cluster_version
+from tests.harness.cluster import newest_cluster_version
 from tests.harness.firewall import Firewall
 from tests.harness.recover import run_recover
 from tests.harness.runbook import ADMIN, KEYS, RunbookTestCase
 from tests.harness.shards import ShardedCluster
+
+pytestmark = pytest.mark.long
 
 # --- the procedures
 
@@ -210,6 +214,3 @@ class Search(RunbookTestCase):
 for pair in itertools.product(PROCEDURES, CIRCUMSTANCES):
     size = 3 if pair in zip(PROCEDURES, CIRCUMSTANCES) else 1
     setattr(Search, f"test_{pair[0].__name__}_with_{pair[1].__name__}", functools.partialmethod(Search.check_pair, *pair, size))
-
-if __name__ == "__main__":
-    main()

@@ -3,7 +3,9 @@
 import subprocess
 import unittest
 
-from tests.harness.cluster import main, until
+import pytest
+
+from tests.harness.cluster import until
 from tests.harness.ports import HOST, free_port_base
 from tests.harness.shards import ShardedCluster, shard_state
 from tests.harness.wire import moved_to
@@ -20,6 +22,7 @@ class ThreeShards(unittest.TestCase):
     def leader(self, number):
         return self.shards[number].wait_leader()
 
+    @pytest.mark.quick
     def test_each_node_redirects_to_the_new_leader_of_the_owner(self):
         key = self.sharded.key_of(2)
         self.assertEqual(self.sharded.call("SET", key, "v"), "OK")
@@ -38,6 +41,7 @@ class ThreeShards(unittest.TestCase):
         self.assertEqual(done.returncode, 1)
         self.assertIn("does not support several shards", done.stderr)
 
+    @pytest.mark.quick
     def test_redis_cli_finds_all_slots_and_follows_redirects(self):
         address = "%s:%d" % self.leader(3).address
         check = ["redis-cli", "--cluster", "check", address]
@@ -118,7 +122,3 @@ class ThreeShards(unittest.TestCase):
         self.assertEqual(node.terminate(), 0)
         node.start()
         self.shards[3].wait_all()
-
-
-if __name__ == "__main__":
-    main()

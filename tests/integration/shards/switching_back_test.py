@@ -4,9 +4,12 @@ import datetime
 import json
 from pathlib import Path
 
+import pytest
+
 from tests.harness.background_cli import BackgroundCli
-from tests.harness.cluster import main
 from tests.harness.runbook import RunbookTestCase
+
+pytestmark = pytest.mark.long
 
 
 def now():
@@ -53,6 +56,7 @@ class SwitchingBack(RunbookTestCase):
         self.back_up()
         return replaced
 
+    @pytest.mark.ci
     def test_the_serving_cluster_must_be_superseded(self):
         self.must("restore archive --shard 1 --out own.rdb")
         self.write(b"second")
@@ -149,7 +153,3 @@ class SwitchingBack(RunbookTestCase):
         self.replace(2)
         self.must("import lost.rdb")
         self.assertEqual(self.read(), self.backed_up)
-
-
-if __name__ == "__main__":
-    main()

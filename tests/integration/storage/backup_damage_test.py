@@ -16,7 +16,7 @@ import threading
 import time
 
 from tests.harness.archiver import Archiver, archive_in, backup_warning, offline, online, wrong_restores
-from tests.harness.cluster import Cluster, main, until
+from tests.harness.cluster import Cluster, until
 from tests.integration.storage.backup_test import Case, write
 
 CASES = int(os.environ.get("RAFTKV_DAMAGE_CASES", 6))
@@ -174,7 +174,3 @@ class Campaign(Case):
             outcomes = sum(pool.map(lambda number: self.run_cases(number, foreign), range(CLUSTERS)), collections.Counter())
         print(f"seed {SEED}: {dict(sorted(outcomes.items()))}", file=sys.stderr)
         self.assertEqual(outcomes.total(), CASES)
-
-
-if __name__ == "__main__":
-    main()

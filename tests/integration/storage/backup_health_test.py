@@ -8,11 +8,15 @@ import struct
 import subprocess
 import unittest.mock
 
+import pytest
+
 from tests.harness.archiver import Archiver, archive_in, backup_age, backup_warning, offline, online
-from tests.harness.cluster import Cluster, main, until
+from tests.harness.cluster import Cluster, until
 from tests.harness.rdb_payloads import crc64
 from tests.integration.cluster.digest_test import alter
 from tests.integration.storage.backup_test import Case, files_of, write
+
+pytestmark = pytest.mark.long
 
 FAST = ("--interval", "1s")
 
@@ -187,6 +191,7 @@ class Health(Case):
                 self.assertTrue(self.verify(cluster)["ok"])
                 self.assertEqual(backup_warning(cluster), "")
 
+    @pytest.mark.ci
     def test_verify_notices_that_the_newest_writes_are_gone(self):
         with Cluster(1) as cluster:
             self.backup(cluster)
@@ -298,7 +303,3 @@ class Rclone(Case):
             self.assertRegex(failed["error"], "could not list unknown:a: rclone: .*config")
             self.assertIn("could not list unknown:a", backup_warning(cluster))
         self.assertIn("apt install rclone", offline("backup", "list", "s3://a/b", PATH="/nowhere")["error"])
-
-
-if __name__ == "__main__":
-    main()

@@ -8,10 +8,14 @@ import pathlib
 import threading
 import unittest.mock
 
+import pytest
+
 from tests.harness.archiver import Archiver, backup_age, backup_warning, offline, online, time_between_writes
-from tests.harness.cluster import Cluster, main, until
+from tests.harness.cluster import Cluster, until
 from tests.harness.s3 import S3Server
 from tests.integration.storage.backup_test import Case, write
+
+pytestmark = pytest.mark.long
 
 LOCATION = "s3://backups/some/path"
 
@@ -146,7 +150,3 @@ class S3(Case):
         archiver.wait_for(index)
         self.assertEqual(len(archiver.periods()), 1, archiver.told())
         self.assertEqual(self.restored(LOCATION)["keys"], 52)
-
-
-if __name__ == "__main__":
-    main()

@@ -16,8 +16,10 @@ import threading
 import time
 import unittest
 
+import pytest
+
 from tests.harness.archiver import Archiver, Digests, archive_in, offline, online, wrong_restores
-from tests.harness.cluster import BUILD_DIR, CLI, ONE_LEADER, TIME_FACTOR, Cluster, LeaderClient, main, until
+from tests.harness.cluster import BUILD_DIR, CLI, ONE_LEADER, Cluster, LeaderClient, patience, until
 from tests.harness.rdb_payloads import crc64
 from tests.harness.wire import ConnectionLost
 
@@ -154,6 +156,7 @@ class Continuous(Case):
         self.assertTrue(offline("backup", "list", self.archive)["ok"])
         self.assertEqual(self.restored(self.archive)["keys"], 10)
 
+    @pytest.mark.quick
     def test_a_new_cluster_gets_an_archive_of_its_own_and_restore_does_not_guess(self):
         with Cluster(1) as cluster, Archiver(cluster, self.archive, "--interval", "1s") as archiver:
             node = cluster.nodes[0]
@@ -306,6 +309,7 @@ class Restoring(Case):
         (self.segment,) = (path for path in pathlib.Path(self.archive).glob("log-*") if b"FLUSHDB" in path.read_bytes())
         self.before_flush = ("--before_index", self.flush)
 
+    @pytest.mark.quick
     def test_a_time_or_an_index_selects_the_writes(self):
         listed = offline("backup", "list", self.archive, TZ="Asia/Kolkata")
         (flush,) = listed["flushes"]
@@ -386,6 +390,7 @@ class Flushes(Case):
     def kept(self, node):
         return sorted(int(os.path.basename(path)) for path in glob.glob(node.data_dir + "/flushes/*"))
 
+    @pytest.mark.quick
     def test_the_advice_of_the_doctor_undoes_a_flush_without_a_backup(self):
         with Cluster(3, SHORT_LOG + ONE_LEADER) as cluster:
             leader = cluster.wait_leader()
@@ -405,8 +410,8 @@ class Flushes(Case):
             pattern = rf"A flush deleted 2 keys .* raftkv-cli (restore .* --before_index {index} .*) && raftkv-cli (import \S+)"
             advice = until(lambda: re.search(pattern, " ".join(cluster.run_cli("doctor").stdout.split())), 20, "the advice", 0.2)
             restore, load = ([CLI, *shlex.split(words), "--nodes", cluster.node_list] for words in advice.groups())
-            subprocess.run(restore, cwd=self.home, check=True, capture_output=True, timeout=60 * TIME_FACTOR)
-            loaded = subprocess.run(load, cwd=self.home, capture_output=True, text=True, timeout=60 * TIME_FACTOR)
+            subprocess.run(restore, cwd=self.home, check=True, capture_output=True, timeout=patience(60))
+            loaded = subprocess.run(load, cwd=self.home, capture_output=True, text=True, timeout=patience(60))
             self.assertIn("imported=1 expired=0 existing=1", loaded.stdout + loaded.stderr)
             self.assertEqual(cluster.call("MGET", "early", "last"), [b"new", b"2"])
 
@@ -504,7 +509,3 @@ class Flushes(Case):
             pathlib.Path(node.data_dir, "flushes").write_text("not a directory")
             write(node, "SET a 1", "FLUSHALL", "SAVE")
             self.assertIn("Could not save the data needed to undo the flush", " ".join(cluster.run_cli("events").stdout.split()))
-
-
-if __name__ == "__main__":
-    main()

@@ -7,7 +7,7 @@ import tempfile
 import unittest
 
 from tests.harness.archiver import archive_in, backup_warning, online
-from tests.harness.cluster import SERVER, Cluster, main, until
+from tests.harness.cluster import SERVER, Cluster, until
 from tests.harness.wire import ErrorReply
 
 DAY_US = 86400 * 10**6
@@ -139,7 +139,3 @@ class Window(unittest.TestCase):
 
         until(lambda: "has been reporting errors" in warning_after("could not remove files"), 30, "the doctor warns")
         until(lambda: warning_after("") == "", 30, "the warning ends")
-
-
-if __name__ == "__main__":
-    main()

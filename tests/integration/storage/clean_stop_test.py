@@ -3,7 +3,9 @@
 import os
 import unittest
 
-from tests.harness.cluster import TIME_FACTOR, Cluster, main, until
+import pytest
+
+from tests.harness.cluster import TIME_FACTOR, Cluster, until
 from tests.harness.wire import ConnectionLost
 
 MIB = 1 << 20
@@ -20,6 +22,7 @@ class CleanStop(unittest.TestCase):
             until(lambda: node.answers() and cluster.call("STRLEN", "key") == MIB, 20, "the key is back")
             return int(node.raft()["raft_snapshot_index"])
 
+    @pytest.mark.timing
     def test_a_long_log_is_replaced_by_a_snapshot(self):
         self.assertGreater(self.snapshot_index_after_restart(70, lambda node: node.terminate(20)), 70)
 
@@ -34,6 +37,7 @@ class CleanStop(unittest.TestCase):
 
         self.assertEqual(self.snapshot_index_after_restart(70, shut_down), 0)
 
+    @pytest.mark.timing
     def test_a_snapshot_in_progress_is_finished(self):
         with Cluster(nodes=1, flags=["--snapshot_write_bytes=65536"]) as cluster:
             node = cluster.wait_leader()
@@ -52,7 +56,3 @@ class CleanStop(unittest.TestCase):
             for i in range(16):  # four minutes at that rate
                 self.assertEqual(node.call("SET", f"key:{i}", os.urandom(MIB)), "OK")
             self.assertEqual(node.call("SAVE", timeout=30 * TIME_FACTOR), "OK")
-
-
-if __name__ == "__main__":
-    main()

@@ -11,20 +11,9 @@ import shutil
 import unittest
 from pathlib import Path
 
-from tests.harness.cluster import HOST, TIME_FACTOR, Cluster, Node, main, until
+from tests.harness.cluster import HOST, Cluster, Node, patience, until
 from tests.harness.rdb_payloads import crc64
-from tests.integration.storage.recovery_test import (
-    SNAPSHOTS,
-    check_everywhere,
-    flip,
-    force,
-    log_files,
-    log_of,
-    make_table_files,
-    save,
-    snapshots,
-    write,
-)
+from tests.integration.storage.recovery_test import SNAPSHOTS, check_everywhere, flip, force, log_files, make_table_files, save, snapshots, write
 
 PAGE = 4096
 LARGE_BYTES = 300_000
@@ -69,9 +58,10 @@ class TornWrite(unittest.TestCase):
             for cut in cuts:
                 for node in cluster.nodes:
                     cluster.wait_caught_up(node)
-                before = {node: write_ahead_log(node) for node in cluster.nodes}
+                # In this order, because a node may probe its disk at any time, and the record must not be ahead of the log.
                 records = {node: Path(node.data_dir, "log", "LAST_WRITE") for node in cluster.nodes}
                 synced = {node: record.read_bytes() for node, record in records.items()}
+                before = {node: write_ahead_log(node) for node in cluster.nodes}
                 large = os.urandom(LARGE_BYTES)
                 self.assertEqual(cluster.call("SET", "large", large), "OK")
                 for node in cluster.nodes:
@@ -125,8 +115,8 @@ class LostLog(unittest.TestCase):
             behind.start()
             wiped.start()
             wiped.expected_to_end = True
-            self.assertEqual(wiped.process.wait(timeout=20 * TIME_FACTOR), 1)
-            self.assertIn("/log is missing", log_of(wiped))
+            self.assertEqual(wiped.process.wait(timeout=patience(20)), 1)
+            self.assertIn("/log is missing", wiped.log_text())
             leader.start()
             self.assertEqual(cluster.call("GET", "x"), b"new")
 
@@ -164,11 +154,11 @@ class OnlyCopy(unittest.TestCase):
             written, path, at = self.damage_one_entry(cluster, node)
             size = os.path.getsize(path)
             for _ in range(2):
-                before = len(log_of(node))
+                before = len(node.log_text())
                 node.start()
                 node.expected_to_end = True
-                self.assertEqual(node.process.wait(timeout=20 * TIME_FACTOR), 1)
-                self.assertRegex(log_of(node)[before:], "; could not recover entry [0-9]+; this node is the only voter")
+                self.assertEqual(node.process.wait(timeout=patience(20)), 1)
+                self.assertRegex(node.log_text()[before:], "; could not recover entry [0-9]+; this node is the only voter")
                 self.assertEqual(os.path.getsize(path), size)
             flip(path, at)  # the data can be read again without this damage
             node.start()
@@ -184,7 +174,7 @@ class OnlyCopy(unittest.TestCase):
             for other in cluster.nodes:
                 other.expected_to_end = other is not node
             node.start()
-            until(lambda: "cannot become the leader until it has resynced" in log_of(node), 20, "the notice")
+            until(lambda: "cannot become the leader until it has resynced" in node.log_text(), 20, "the notice")
             until(node.answers, 20, f"{node} answers")
             kept = os.path.join(node.data_dir, "log.damaged")
             self.assertEqual(os.path.getsize(os.path.join(kept, os.path.basename(path))), size)
@@ -316,15 +306,11 @@ class SnapshotOfAnotherRelease(unittest.TestCase):
             for _ in range(2):
                 node.start()
                 node.expected_to_end = True
-                self.assertEqual(node.process.wait(timeout=20 * TIME_FACTOR), 1)
-                self.assertIn("Run the RaftKV release that wrote the file", log_of(node))
+                self.assertEqual(node.process.wait(timeout=patience(20)), 1)
+                self.assertIn("Run the RaftKV release that wrote the file", node.log_text())
                 self.assertTrue(os.path.exists(newest))
             with open(newest, "wb") as file:
                 file.write(whole)
             node.start()
             cluster.wait_all()
             check_everywhere(self, cluster, written)
-
-
-if __name__ == "__main__":
-    main()

@@ -8,7 +8,9 @@ import subprocess
 import unittest
 from pathlib import Path
 
-from tests.harness.cluster import ONE_LEADER, TIME_FACTOR, Cluster, main, until
+import pytest
+
+from tests.harness.cluster import ONE_LEADER, TIME_FACTOR, Cluster, patience, until
 from tests.harness.pages import blocks_of
 from tests.harness.wire import ErrorReply
 from tests.integration.storage.recovery_test import flip
@@ -88,10 +90,11 @@ class DeletedFiles(unittest.TestCase):
             shutil.rmtree(leader.data_dir)
             until(lambda: leader.raft()["raft_snapshot_index"] == "0", 5, "the leader misses the new snapshot, too")
             os.remove(dump)
-            subprocess.run(["redis-cli", "-p", str(leader.port), "--rdb", dump], capture_output=True, timeout=60, check=True)
+            subprocess.run(["redis-cli", "-p", str(leader.port), "--rdb", dump], capture_output=True, timeout=patience(60), check=True)
             self.assert_has_the_key(dump, b"kept")
             self.assertEqual(leader.terminate(), 0)
 
+    @pytest.mark.timing
     def test_a_write_that_fails_because_of_the_loss_does_not_end_the_node(self):
         with Cluster(1, [f"--disk_stall_ms={int(1000 * TIME_FACTOR)}"]) as cluster:
             node = cluster.nodes[0]
@@ -235,7 +238,7 @@ class DamagedSnapshot(unittest.TestCase):
             for reveal in (
                 lambda: os.truncate(file, 60_000),
                 lambda: cluster.run_cli("export", "--out", dump),
-                lambda: subprocess.run(["redis-cli", "-p", str(node.port), "--rdb", dump], capture_output=True, timeout=60),
+                lambda: subprocess.run(["redis-cli", "-p", str(node.port), "--rdb", dump], capture_output=True, timeout=patience(60)),
             ):
                 flip(file, 50_000)
                 reveal()
@@ -245,7 +248,3 @@ class DamagedSnapshot(unittest.TestCase):
             node.kill()
             cluster.start()
             self.assertEqual(node.call("STRLEN", "key"), 100_000)
-
-
-if __name__ == "__main__":
-    main()

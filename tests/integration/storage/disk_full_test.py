@@ -11,7 +11,7 @@ import threading
 import unittest
 
 from tests.harness.archiver import offline
-from tests.harness.cluster import ONE_LEADER, TIME_FACTOR, Cluster, main, until
+from tests.harness.cluster import ONE_LEADER, Cluster, patience, until
 from tests.harness.load import read_all
 from tests.harness.wire import ConnectionLost, ErrorReply
 
@@ -22,7 +22,7 @@ TABLE_FILE_END = (0x88E241B785F4CFF7).to_bytes(8, "little")
 
 
 def run(*command):
-    result = subprocess.run(command, capture_output=True, text=True, timeout=20)
+    result = subprocess.run(command, capture_output=True, text=True, timeout=patience(20))
     if result.returncode != 0:
         raise RuntimeError(f"{' '.join(command)} (root is needed): {result.stderr.strip()}")
 
@@ -68,7 +68,7 @@ def fill(node):
 def resize(node, size):
     """Returns whether this worked: a tmpfs can't become smaller than its contents."""
     command = ("mount", "-o", f"remount,size={size}", "tmpfs", os.path.dirname(node.data_dir))
-    return subprocess.run(command, capture_output=True, timeout=20).returncode == 0
+    return subprocess.run(command, capture_output=True, timeout=patience(20)).returncode == 0
 
 
 def take_the_room(node, leave=0):
@@ -135,7 +135,7 @@ class BigWriter(threading.Thread):
 
     def __exit__(self, *_):
         self.ending.set()
-        self.join(30 * TIME_FACTOR)
+        self.join(patience(30))
 
 
 def says_full(node):
@@ -300,7 +300,7 @@ class DiskFull(unittest.TestCase):
             node.kill()
             node.data_dir += "-new"
             take_the_room(node, 384 << 20)
-            self.assertEqual(node.start().process.wait(20 * TIME_FACTOR), os.EX_TEMPFAIL)
+            self.assertEqual(node.start().process.wait(patience(20)), os.EX_TEMPFAIL)
             self.assertRegex(node.log_tail(), r"has 38[\d.]+M of free space, but a new node needs at least 480.00M")
             take_the_room(node, 481 << 20)
             node.start()
@@ -510,7 +510,3 @@ class DiskFull(unittest.TestCase):
             self.check(cluster, written)
             self.check_big(cluster.wait_leader(), (a, b))
             self.agree(cluster)
-
-
-if __name__ == "__main__":
-    main()

@@ -11,8 +11,12 @@ import time
 import unittest
 from pathlib import Path
 
-from tests.harness.cluster import TIME_FACTOR, Cluster, Node, main, until
+import pytest
+
+from tests.harness.cluster import TIME_FACTOR, Cluster, Node, patience, until
 from tests.harness.wire import ConnectionLost
+
+pytestmark = pytest.mark.long
 
 ADVICE = "members replace|--force_new_cluster|from a backup|delete the file|Remove the file"
 # A running node must notice the loss of these files. It needs no other file to keep its promises, except for a snapshot.
@@ -207,9 +211,5 @@ class Rollback(unittest.TestCase):
             self.assertEqual(cluster.call("INCR", "counter"), 8)
             node.kill()
             empty(max(Path(node.data_dir).glob("log/*.log")))
-            self.assertEqual(node.start().process.wait(20 * TIME_FACTOR), 1, "real damage is still detected")
+            self.assertEqual(node.start().process.wait(patience(20)), 1, "real damage is still detected")
             node.expected_to_end = True
-
-
-if __name__ == "__main__":
-    main()

@@ -5,8 +5,12 @@ import shutil
 import subprocess
 import unittest
 
-from tests.harness.cluster import BUILD_DIR, SCRIPTS, main
+import pytest
+
+from tests.harness.cluster import BUILD_DIR, SCRIPTS
 from tests.harness.external_replica import Followed, Follows
+
+pytestmark = pytest.mark.long
 
 SERVERS = os.path.join(BUILD_DIR, "newer_servers")
 OF_VALKEY = "#!lua name=valkey\nserver.register_function('f', function() return 1 end)"
@@ -78,7 +82,3 @@ class Valkey9(Follows, Followed):
         self.assertEqual(self.ours.call("RESTORE", "restored", 0, payload), "OK")
         self.assert_equal_data(replica)
         self.wait_until_reported(replica, "is missing data: a stream has idempotency state")
-
-
-if __name__ == "__main__":
-    main()

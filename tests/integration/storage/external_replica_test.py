@@ -5,9 +5,11 @@ import os
 import subprocess
 import tempfile
 
+import pytest
+
 from tests.harness.beside_redis import start_redis
 from tests.harness.certificates import Authority
-from tests.harness.cluster import HOST, TIME_FACTOR, Cluster, main, until
+from tests.harness.cluster import HOST, TIME_FACTOR, Cluster, patience, until
 from tests.harness.external_replica import FAR, Followed, Follows, contents, info
 from tests.harness.wire import Connection, ConnectionLost
 
@@ -106,6 +108,7 @@ class Redis7(Follows, Followed):
         self.assertNotEqual(self.leader.info("stats")["evicted_keys"], "0")
         self.assert_equal_data(replica)
 
+    @pytest.mark.quick
     def test_a_broken_link_resumes_at_its_offset(self):
         replica = self.start_replica()
         self.catch_up(replica)
@@ -137,7 +140,7 @@ class Redis7(Follows, Followed):
         for option, expected in (("--rdb", ours), ("--functions-rdb", {"functions": ours["functions"]})):
             path = os.path.join(folder, option[2:])
             command = ["redis-cli", "-p", str(self.leader.port), option, path]
-            subprocess.run(command, check=True, capture_output=True, timeout=30 * TIME_FACTOR)
+            subprocess.run(command, check=True, capture_output=True, timeout=patience(30))
             with open(path, "rb") as file:
                 self.assertNotIn(b"raftkv-", file.read())
             with Connection((HOST, start_redis(self, ["--dir", folder, "--dbfilename", option[2:]]))) as loaded:
@@ -248,7 +251,3 @@ class Redis7(Follows, Followed):
             self.assertRegex(leader.log_tail(), r"User replica at \S+ sent: PSYNC")
             self.ours.call("ACL", "DELUSER", "replica")
             until(lambda: info(replica, "replication")["master_link_status"] == "down", 20, "the link ends with its user")
-
-
-if __name__ == "__main__":
-    main()

@@ -6,8 +6,10 @@ import os
 import subprocess
 import tempfile
 
+import pytest
+
 from tests.harness import rdb_payloads
-from tests.harness.cluster import HOST, ONE_LEADER, SERVER, TIME_FACTOR, Cluster, ClusterTestCase, free_port_base, main
+from tests.harness.cluster import HOST, ONE_LEADER, SERVER, Cluster, ClusterTestCase, free_port_base, patience
 
 FIXTURES = os.path.normpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../fixtures/rdb"))
 WITH_FIELD_TTLS = ("redis-7.4", "redis-8.6", "redis-8.8", "valkey-9.1")
@@ -80,6 +82,7 @@ class NewerServers(ClusterTestCase):
         keys = [key.decode() for key in server.call("KEYS", "*")]
         self.assertEqual({key: read_key(server, key) for key in keys}, contents, name)
 
+    @pytest.mark.quick
     def test_import_brings_every_key_and_library(self):
         for name, facts in self.fixtures():
             result = self.cluster.run_cli("import", path_of(name + ".rdb"))
@@ -176,11 +179,7 @@ class NewerServers(ClusterTestCase):
         data = os.path.join(self.enterContext(tempfile.TemporaryDirectory()), "data")
         flags = ["--import_rdb=" + path_of(name + "-unsupported.rdb"), f"--data_dir={data}", *more_flags]
         flags.append(f"--listen={HOST}:{free_port_base(1)}")
-        result = subprocess.run([SERVER, *flags], capture_output=True, text=True, timeout=20 * TIME_FACTOR)
+        result = subprocess.run([SERVER, *flags], capture_output=True, text=True, timeout=patience(20))
         self.assertEqual(result.returncode, 1)
         self.assertRegex(result.stderr, error)
         self.assertFalse(os.path.exists(data))
-
-
-if __name__ == "__main__":
-    main()

@@ -7,19 +7,7 @@ import subprocess
 import tempfile
 import threading
 
-from tests.harness.cluster import (
-    BUILD_DIR,
-    HOST,
-    ONE_LEADER,
-    SERVER,
-    TIME_FACTOR,
-    Cluster,
-    ClusterTestCase,
-    die_with_parent,
-    free_port_base,
-    main,
-    until,
-)
+from tests.harness.cluster import BUILD_DIR, HOST, ONE_LEADER, SERVER, TIME_FACTOR, Cluster, ClusterTestCase, die_with_parent, free_port_base, patience, until
 from tests.harness.wire import Connection, ConnectionLost, ErrorReply
 
 TOOL = os.path.join(BUILD_DIR, "rdb_tool")
@@ -97,7 +85,7 @@ class StockRedis:
 
 
 def tool(*args):
-    return subprocess.run([TOOL, *args], capture_output=True, text=True, timeout=60 * TIME_FACTOR)
+    return subprocess.run([TOOL, *args], capture_output=True, text=True, timeout=patience(60))
 
 
 class Rdb(ClusterTestCase):
@@ -239,8 +227,8 @@ class Rdb(ClusterTestCase):
         killer = threading.Thread(target=kill_when_under_way)
         killer.start()
         # With ONE_LEADER an election may take longer than the default limit.
-        patience = ("--timeout_ms", str(round(30_000 * TIME_FACTOR)))
-        result = self.cluster.run_cli("import", path, "--pipeline", "50", *patience, seconds=180 * TIME_FACTOR)
+        timeout = ("--timeout_ms", str(round(30_000 * TIME_FACTOR)))
+        result = self.cluster.run_cli("import", path, "--pipeline", "50", *timeout, seconds=180 * TIME_FACTOR)
         killer.join()
         self.assertEqual(result.returncode, 0, result.stdout + result.stderr)
         self.assertIn(f"keys={count} imported={count} expired=0 existing=0", result.stdout)
@@ -298,7 +286,7 @@ class Rdb(ClusterTestCase):
         self.assertEqual(facts["keys"], len(expected))
         self.assertEqual(facts["bytes"], os.path.getsize(path))
         checked = subprocess.run(
-            ["redis-check-rdb", path], capture_output=True, text=True, errors="replace", timeout=60 * TIME_FACTOR
+            ["redis-check-rdb", path], capture_output=True, text=True, errors="replace", timeout=patience(60)
         )
         self.assertEqual(checked.returncode, 0, checked.stdout + checked.stderr)
         self.assertIn("Checksum OK", checked.stdout)
@@ -409,7 +397,7 @@ class Rdb(ClusterTestCase):
             [SERVER, f"--import_rdb={path}", f"--data_dir={data}", f"--listen={HOST}:{base}", "--databases=3"],
             capture_output=True,
             text=True,
-            timeout=20 * TIME_FACTOR,
+            timeout=patience(20),
         )
         self.assertEqual(result.returncode, 1)
         self.assertIn("key 'other' is in database 3, but --databases=3", result.stderr)
@@ -449,7 +437,3 @@ class Rdb(ClusterTestCase):
         self.assertEqual(result.returncode, 0, result.stdout + result.stderr)
         with self.cluster.wait_leader(agreed=True).connect() as ours:
             self.same_data(ours, expected)
-
-
-if __name__ == "__main__":
-    main()

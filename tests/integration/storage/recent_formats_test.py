@@ -7,7 +7,7 @@ import threading
 from pathlib import Path
 
 from tests.harness.beside_redis import start_redis
-from tests.harness.cluster import HOST, Cluster, ClusterTestCase, main
+from tests.harness.cluster import HOST, Cluster, ClusterTestCase
 from tests.harness.rdb_payloads import crc64
 from tests.harness.wire import Connection
 from tests.chaos.migration import Migrate
@@ -88,7 +88,3 @@ class RecentFormats(ClusterTestCase):
         own_keys = {"GET": "r:1", "STRLEN": "s:1", "INCR": "w:1", "DEL": "own"}
         for command, own in own_keys.items():
             self.assertEqual([key for key in own_keys.values() if cluster.call("ACL", "DRYRUN", "app", command, key) == "OK"], [own])
-
-
-if __name__ == "__main__":
-    main()

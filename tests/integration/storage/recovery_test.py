@@ -9,7 +9,7 @@ import subprocess
 import time
 import unittest
 
-from tests.harness.cluster import HOST, SERVER, TIME_FACTOR, Cluster, main, until
+from tests.harness.cluster import HOST, SERVER, TIME_FACTOR, Cluster, patience, until
 from tests.harness.load import Load, check_writes
 from tests.harness.wire import ErrorReply
 
@@ -72,11 +72,6 @@ def save(cluster, node):
     return snapshots(node)[-1]
 
 
-def log_of(node):
-    with open(node.log_path, errors="replace") as log:
-        return log.read()
-
-
 def log_files(node, pattern):
     """The files of RocksDB in the node's log. The largest one is last."""
     return sorted(glob.glob(os.path.join(node.data_dir, "log", pattern)), key=os.path.getsize)
@@ -102,7 +97,7 @@ def force(node, *flags):
         [SERVER, "--force_new_cluster", f"--node_id={node.id}", f"--data_dir={node.data_dir}", *flags],
         capture_output=True,
         text=True,
-        timeout=30 * TIME_FACTOR,
+        timeout=patience(30),
     )
 
 
@@ -183,9 +178,9 @@ class Recovery(unittest.TestCase):
             wiped.kill()
             shutil.rmtree(wiped.data_dir)
             wiped.start()
-            until(lambda: "its data directory was replaced" in log_of(wiped), 15, "the refusal")
-            self.assertIn("raftkv-cli members replace --id", log_of(wiped))
-            until(lambda: any("its data directory was replaced" in log_of(node) for node in others), 10, "a peer logs it")
+            until(lambda: "its data directory was replaced" in wiped.log_text(), 15, "the refusal")
+            self.assertIn("raftkv-cli members replace --id", wiped.log_text())
+            until(lambda: any("its data directory was replaced" in node.log_text() for node in others), 10, "a peer logs it")
             self.assertEqual(int(wiped.raft()["raft_applied_index"]), 0)
             self.assertEqual(cluster.call("SET", "goes", "on"), "OK")
 
@@ -216,9 +211,9 @@ class Recovery(unittest.TestCase):
             flip(wals[-1], at)
             node.start()
             node.expected_to_end = True
-            self.assertEqual(node.process.wait(timeout=20 * TIME_FACTOR), 1)
-            self.assertIn("this node's vote and log cannot be trusted", log_of(node))
-            self.assertIn("raftkv-cli members replace", log_of(node))
+            self.assertEqual(node.process.wait(timeout=patience(20)), 1)
+            self.assertIn("this node's vote and log cannot be trusted", node.log_text())
+            self.assertIn("raftkv-cli members replace", node.log_text())
             check_at(self, cluster.wait_leader(), written)
 
     def test_a_follower_behind_the_compacted_log_gets_a_snapshot(self):
@@ -285,7 +280,7 @@ class DamagedLog(unittest.TestCase):
             check_writes(self, cluster, records)
             written |= {key: value.encode() for record in records for key, value, _, _ in record.acknowledged}
             self.check_all_agree(cluster, written)
-            text = log_of(node)
+            text = node.log_text()
             self.assertIn("block checksum mismatch", text)
             self.assertIn("this node cannot become the leader until it has resynced", text)
             # The repair is durable, so the next start finds nothing to repair.
@@ -293,7 +288,7 @@ class DamagedLog(unittest.TestCase):
             node.start()
             until(node.answers, 20, f"{node} answers")
             self.check_all_agree(cluster, written)
-            self.assertEqual(log_of(node).count("cannot become the leader until it has resynced"), 1)
+            self.assertEqual(node.log_text().count("cannot become the leader until it has resynced"), 1)
 
     def test_a_leader_that_reads_a_damaged_entry_exits_and_is_repaired_at_its_next_start(self):
         # Entries are read from the disk only if they are needed and no longer in memory.
@@ -314,9 +309,9 @@ class DamagedLog(unittest.TestCase):
             flip(*entries_file(leader))
             leader.expected_to_end = True
             behind.start()
-            self.assertEqual(leader.process.wait(timeout=20 * TIME_FACTOR), -signal.SIGABRT)
+            self.assertEqual(leader.process.wait(timeout=patience(20)), -signal.SIGABRT)
             self.assertRegex(
-                log_of(leader),
+                leader.log_text(),
                 "raftkv: fatal: could not read log entry [0-9]+ in .*: Corruption: block checksum mismatch.*"
                 "; restart this node to recover its log from the other voters",
             )
@@ -328,18 +323,18 @@ class DamagedLog(unittest.TestCase):
             until(leader.answers, 20, f"{leader} answers")
             self.read_until_repaired(leader, written)
             self.check_all_agree(cluster, written)
-            self.assertIn("this node cannot become the leader until it has resynced", log_of(leader))
+            self.assertIn("this node cannot become the leader until it has resynced", leader.log_text())
 
     def check_refused(self, node, fault):
         """The node ends with an instruction. It must do so again, because a supervisor may restart it many
         times."""
         for _ in range(2):
-            before = len(log_of(node))
+            before = len(node.log_text())
             node.start()
             node.expected_to_end = True
-            self.assertEqual(node.process.wait(timeout=20 * TIME_FACTOR), 1, fault)
-            self.assertIn("this node's vote and log cannot be trusted", log_of(node)[before:], fault)
-            self.assertIn("raftkv-cli members replace", log_of(node)[before:], fault)
+            self.assertEqual(node.process.wait(timeout=patience(20)), 1, fault)
+            self.assertIn("this node's vote and log cannot be trusted", node.log_text()[before:], fault)
+            self.assertIn("raftkv-cli members replace", node.log_text()[before:], fault)
 
     def test_a_node_without_its_vote_or_manifest_is_refused(self):
         with Cluster(3) as cluster:
@@ -434,7 +429,3 @@ class DamagedLog(unittest.TestCase):
                 each.start()
             cluster.wait_all()
             check_everywhere(self, cluster, written)
-
-
-if __name__ == "__main__":
-    main()

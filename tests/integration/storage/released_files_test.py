@@ -10,7 +10,7 @@ import time
 import unittest
 
 from tests.harness.archiver import offline
-from tests.harness.cluster import BUILD_DIR, ROOT, SERVER, Cluster, main, until
+from tests.harness.cluster import BUILD_DIR, ROOT, SERVER, Cluster, patience, until
 from tests.harness.ports import HOST, free_port_base
 from tests.harness.sidecar import SidecarLink
 
@@ -81,7 +81,7 @@ class ReleasedFiles(unittest.TestCase):
         home = self.enterContext(tempfile.TemporaryDirectory(dir=BUILD_DIR))
         data = unpack(RELEASES[2], home, "data")
         os.truncate(max(glob.glob(data + "/log/*.log")), 1 << 15)
-        done = subprocess.run([SERVER, f"--data_dir={data}", f"--listen={HOST}:{free_port_base(1)}"], capture_output=True, text=True, timeout=60)
+        done = subprocess.run([SERVER, f"--data_dir={data}", f"--listen={HOST}:{free_port_base(1)}"], capture_output=True, text=True, timeout=patience(60))
         self.assertIn("had been synced", done.stderr)
 
     def check_receipts(self, node, name):
@@ -108,7 +108,3 @@ class ReleasedFiles(unittest.TestCase):
             ((event_id, fields),) = client.call("XREVRANGE", stream, "+", "-", "COUNT", 1)
             self.assertEqual(int(event_id.partition(b"-")[2]), rules[stream][b"last"] + 1)
             self.assertEqual(fields[:4], [b"op", b"put", b"key", tag + b":new"])
-
-
-if __name__ == "__main__":
-    main()

@@ -6,7 +6,7 @@ import tempfile
 import unittest
 import urllib.request
 
-from tests.harness.cluster import HOST, Cluster, main, until
+from tests.harness.cluster import HOST, Cluster, patience, until
 from tests.integration.cluster.founding_test import Unstarted, readiness
 
 LIBRARY = "#!lua name=lib\nredis.register_function('one', function() return 1 end)"
@@ -74,13 +74,9 @@ class Restore(unittest.TestCase):
 
             def alive():
                 try:
-                    return urllib.request.urlopen(f"http://{HOST}:{node.http_port}/livez", timeout=10).status == 200
+                    return urllib.request.urlopen(f"http://{HOST}:{node.http_port}/livez", timeout=patience(10)).status == 200
                 except OSError:
                     return False
 
             until(alive, 20, "/livez answers")
             self.assertEqual(readiness(node), (503, "not ready: reading the --import_rdb file\n"))
-
-
-if __name__ == "__main__":
-    main()

@@ -67,7 +67,7 @@ TEST(MemoryCeiling, DoesNotCountWhatHappensInAPause) {
 
 TEST(MemoryCeiling, StopsWithoutALimitIfTheSystemHasNoMemory) {
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
-  GTEST_SKIP() << "a sanitizer ends the process instead of returning null";
+  GTEST_SKIP() << "not applicable: a sanitizer ends the process instead of returning null";
 #endif
   constexpr size_t kTooMuch = size_t{1} << 60;
   std::string text;
@@ -110,7 +110,7 @@ bool can_limit_address_space() {
 
 TEST(MemoryCeilingDeathTest, OutsideOfAGuardTheReserveGivesTimeToFreeMemory) {
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
-  GTEST_SKIP() << "a sanitizer ends the process instead of returning null";
+  GTEST_SKIP() << "not applicable: a sanitizer ends the process instead of returning null";
 #endif
   if (!can_limit_address_space()) GTEST_SKIP() << "RLIMIT_AS has no effect here";
   EXPECT_EXIT(allocate_until_shortage(), testing::ExitedWithCode(0), "");

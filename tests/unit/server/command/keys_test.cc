@@ -20,7 +20,7 @@ TEST(Slots, AreTheCrc16OfTheKey) {
   EXPECT_EQ(key_slot("x"), 16287);
   EXPECT_EQ(key_slot("foo"), 12182);
   EXPECT_EQ(key_slot(""), 0);
-  EXPECT_EQ(key_slot(std::string_view("\0\xff", 2)), key_slot(std::string("\0\xff", 2)));
+  EXPECT_EQ(key_slot(std::string_view("\0\xff", 2)), 7920);
 }
 
 TEST(Slots, OfAKeyWithAHashTagAreThoseOfTheTag) {

@@ -231,7 +231,7 @@ class CallWriter {
   test::JsonCalls json_;
 };
 
-// A long run sets the environment variable (docs/internals/testing.md).
+// A long run sets the environment variable (docs/internals/test-suites.md).
 uint64_t twin_commands_min() {
   const char* given = std::getenv("RAFTKV_TWIN_COMMANDS");
   return given == nullptr ? 60'000 : std::stoull(given);

@@ -1,0 +1,73 @@
+"""One summary of the JUnit reports of ctest, GoogleTest and pytest. It ends the output of scripts/test.sh, because CI systems keep
+only the end of a long log."""
+
+import xml.etree.ElementTree as ElementTree
+
+LINES_MAX = 16  # of one failure
+# Begins the reason for a skip that is due to the configuration, such as a sanitizer. Any other skip is a missing prerequisite.
+NOT_APPLICABLE = "not applicable: "
+
+
+def cases_in(report):
+    """Empty if the program ended before it had written its report."""
+    try:
+        return list(ElementTree.parse(report).iter("testcase"))
+    except (FileNotFoundError, ElementTree.ParseError):
+        return []
+
+
+def shorten(text):
+    """Keeps the beginning of a failure, which names the place, and the end, which has the values."""
+    lines, half = [line[:300] for line in text.splitlines() if line.strip()], LINES_MAX // 2
+    return lines if len(lines) <= LINES_MAX else [*lines[:half], f"... {len(lines) - LINES_MAX} lines ...", *lines[-half:]]
+
+
+class Summary:
+    def __init__(self, require_prerequisites):
+        self.require_prerequisites = require_prerequisites
+        self.passed = 0
+        self.failed = []  # pairs of a name and a description
+        self.skipped = []
+
+    def add_report(self, report, runner, problem=None):
+        """Counts the cases of GoogleTest or pytest. `problem` describes a failure of the program itself, which counts unless
+        a failed case explains it."""
+        for case in cases_in(report):
+            name = f"{case.get('classname')}.{case.get('name')}"
+            if failures := case.findall("failure") + case.findall("error"):
+                self.failed.append((name, "\n".join(failure.text or "" for failure in failures)))
+                problem = None
+            elif (skipped := case.find("skipped")) is not None:
+                self._skip(name, skipped.get("message", "").strip().rpartition("\n")[2])  # GoogleTest's first line is the place
+            elif case.get("status") != "notrun":  # the disabled cases are the child processes of crash tests
+                self.passed += 1
+        if problem is not None:
+            self.failed.append((runner, problem))
+
+    def add_ctest(self, report, exit_code):
+        """The reports of the GoogleTest programs are beside that of ctest. Any other program counts as one case."""
+        before = len(self.failed)
+        for entry in cases_in(report):
+            name, passed = entry.get("name"), entry.get("status") == "run"
+            cases = report.parent / f"{name}.xml"
+            self.add_report(cases, name, None if passed else entry.findtext("system-out", ""))
+            self.passed += passed and not cases.exists()
+        if exit_code != 0 and len(self.failed) == before:
+            self.failed.append(("ctest", f"exit code {exit_code}"))
+
+    def _skip(self, name, reason):
+        if self.require_prerequisites and not reason.startswith(NOT_APPLICABLE):
+            self.failed.append((name, f"missing prerequisite: {reason}"))
+        else:
+            self.skipped.append((name, reason))
+
+    def succeeded(self):
+        return self.passed > 0 and not self.failed
+
+    def __str__(self):
+        lines = [f"SKIPPED {name}: {reason}" for name, reason in self.skipped]
+        for name, description in self.failed:
+            lines += [f"FAILED {name}", *(f"    {line}" for line in shorten(description))]
+        if not self.passed and not self.failed:
+            lines.append("No case ran. Check the names and the tier.")
+        return "\n".join([*lines, f"{self.passed} passed, {len(self.failed)} failed, {len(self.skipped)} skipped"])

@@ -1,0 +1,101 @@
+"""How pytest runs the cases: tiers, timeouts and network namespaces. pytest.ini describes the markers."""
+
+import collections
+import contextlib
+import functools
+import multiprocessing
+import os
+import unittest
+
+import pytest
+
+from scripts.dev.select_tests import PLATFORM_TESTS
+from tests.harness import tolerance
+from tests.harness.cluster import ROOT, TIME_FACTOR, ClusterTestCase, die_with_parent
+from tests.harness.own_network import enter_own_network
+from tests.harness.tiers import TIERS, tier_of, tiers_in
+
+# These only end a case that hangs. Each wait within a case has its own, shorter limit.
+CASE_TIMEOUT_S = {"quick": 600, "ci": 900, "timing": 600, "long": 3600}
+
+collect_ignore = PLATFORM_TESTS
+
+
+def pytest_addoption(parser):
+    parser.addoption("--tier", action="append", choices=TIERS, help="run only the cases of this tier; may be repeated")
+
+
+def pytest_configure():
+    os.environ["PYTHONPATH"] = ROOT  # for the modules that cases run as programs
+    os.environ.setdefault("TSAN_OPTIONS", f"suppressions={ROOT}/tests/tsan.supp")
+    unittest.TestCase.subTest = annotated_subtest
+
+
+@contextlib.contextmanager
+def annotated_subtest(_case, msg="", **params):
+    """pytest ends a case at its first failed subtest, but would not say which one that was."""
+    try:
+        yield
+    except Exception as error:
+        error.add_note(f"in subtest {msg} {params or ''}")
+        raise
+
+
+def tier(item):
+    return tier_of([marker.name for marker in item.iter_markers()])
+
+
+def pytest_collection_modifyitems(config, items):
+    for path, found in {(item.path, tier(item)) for item in items}:
+        if found not in tiers_in(path):
+            raise pytest.UsageError(f"{path} inherits the marker '{found}' from another file; add a marker in this file")
+    wanted = config.getoption("tier") or TIERS
+    config.hook.pytest_deselected(items=[item for item in items if tier(item) not in wanted])
+    items[:] = [item for item in items if tier(item) in wanted]
+    for item in items:
+        if config.getoption("timeout") is None:
+            item.add_marker(pytest.mark.timeout(CASE_TIMEOUT_S[tier(item)] * TIME_FACTOR))
+        if item.get_closest_marker("own_network"):
+            item.runtest = functools.partial(run_in_own_network, item)
+    # A class runs in one worker. The largest start first, so that none is left to run alone at the end.
+    sizes = collections.Counter(item.parent for item in items)
+    items.sort(key=lambda item: -sizes[item.parent])
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item):
+    tolerance.longer_waits = not item.get_closest_marker("timing")
+    tolerance.long_timeouts = tier(item) in ("quick", "ci") and not item.get_closest_marker("production_timeouts")
+
+
+def pytest_exception_interact(node):
+    if issubclass(getattr(node, "cls", None) or object, ClusterTestCase):
+        node.cls.any_failed = True
+
+
+def run_in_own_network(item):
+    """Forks, because an unprivileged process cannot return from a namespace, nor enter one while it has several threads."""
+
+    def run():
+        die_with_parent()
+        if not enter_own_network():
+            return sender.send(("skip", "this user cannot create a network namespace"))
+        result = unittest.TestResult()
+        unittest.TestSuite([item.cls(item.name)]).run(result)
+        if not result.wasSuccessful():
+            return sender.send(("fail", "\n".join(text for _, text in result.errors + result.failures)))
+        sender.send(("skip", result.skipped[0][1]) if result.skipped else ("pass", ""))
+
+    receiver, sender = multiprocessing.Pipe(duplex=False)
+    child = multiprocessing.get_context("fork").Process(target=run)
+    with sender:
+        child.start()
+    try:
+        outcome, text = receiver.recv()
+    finally:
+        child.kill()
+        child.join()
+    if outcome == "skip":
+        pytest.skip(text)
+    if outcome == "fail":
+        pytest.fail(text, pytrace=False)

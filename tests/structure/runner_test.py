@@ -1,0 +1,112 @@
+"""scripts/test.sh selects the right cases, and its summary is true."""
+
+import re
+import subprocess
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+
+from scripts.dev.run_tests import Run, parse_arguments
+from scripts.dev.select_tests import TESTS, Selection
+from scripts.dev.summary import LINES_MAX, Summary
+from tests.harness.cluster import ROOT, until
+from tests.harness.pages import section_of
+from tests.harness.tiers import tier_of, tiers_in
+from tests.harness.wire import ErrorReply
+
+SAMPLE = """
+import subprocess, unittest
+from pytest import mark
+
+class Sample(unittest.TestCase):
+    def test_passes(self): pass
+    def test_lacks_a_program(self): self.skipTest("no frobnicator")
+    def test_leaks(self): subprocess.Popen(["sleep", "612"])
+    def test_fails(self):
+        for number in range(3):
+            with self.subTest(number=number):
+                self.assertNotEqual(number, 1)
+    @mark.own_network
+    def test_fails_in_a_namespace(self): self.fail("inside")
+"""
+
+
+class Summaries(unittest.TestCase):
+    def setUp(self):
+        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def of_ctest(self, cases, status="run", output="", strict=False):
+        """The summary for one GoogleTest program; `cases` is None if it wrote no report."""
+        if cases is not None:
+            (self.folder / "raft.xml").write_text(f"<testsuites>{cases}</testsuites>")
+        report = self.folder / "ctest.xml"
+        report.write_text(f'<testsuite><testcase name="raft" status="{status}"><system-out>{output}</system-out></testcase></testsuite>')
+        summary = Summary(strict)
+        summary.add_ctest(report, 0 if status == "run" else 8)
+        return summary
+
+    def test_python_cases_are_counted_and_explained(self):
+        (sample := self.folder / "sample_test.py").write_text(SAMPLE)
+        run = Run(parse_arguments(["--", "-c", str(TESTS / "pytest.ini"), "--noconftest", "-p", "tests.conftest"]), "release", Summary(False))
+        run.selection.python_files = [sample]
+        run.pytest("ci")
+        text = str(run.summary)
+        self.assertEqual((run.summary.passed, len(run.summary.failed + run.summary.skipped)), (2, 4), text)
+        self.assertRegex(text, "SKIPPED .*test_lacks_a_program: no frobnicator")
+        self.assertRegex(text, r"(?s)FAILED \S*test_fails\n.*1 == 1.*'number': 1")
+        self.assertRegex(text, "AssertionError: inside|cannot create a network namespace")
+        self.assertIn("left a process running\n    sleep 612", text)
+
+    def test_a_failed_cpp_case_is_named_with_its_assertion(self):
+        cases = '<testcase/><testcase status="notrun"/><testcase classname="Log" name="IsCut"><failure>log.cc:7</failure></testcase>'
+        self.assertEqual(str(self.of_ctest(cases, "fail")), "FAILED Log.IsCut\n    log.cc:7\n1 passed, 1 failed, 0 skipped")
+
+    def test_a_crash_shows_the_end_of_the_output(self):
+        text = str(self.of_ctest(None, "fail", "noise\n" * 500 + "check failed"))
+        self.assertIn("check failed\n0 passed, 1 failed", text)
+        self.assertLess(text.count("\n"), LINES_MAX + 4)
+
+    def test_a_program_can_fail_after_all_its_cases_have_passed(self):
+        self.assertFalse(self.of_ctest("<testcase/>", "fail", "LeakSanitizer").succeeded())
+
+    def test_a_run_without_cases_is_no_success(self):
+        self.assertFalse(self.of_ctest("").succeeded())
+
+    def test_only_a_missing_prerequisite_can_turn_a_skip_into_a_failure(self):
+        for reason, strict, succeeded in (("no root", False, True), ("no root", True, False), ("not applicable: sanitizer", True, True)):
+            with self.subTest(reason, strict=strict):
+                summary = self.of_ctest(f'<testcase/><testcase><skipped message="a.cc:1&#x0A;{reason}"/></testcase>', strict=strict)
+                self.assertEqual(summary.succeeded(), succeeded)
+                self.assertIn(reason, str(summary))
+
+
+class Selecting(unittest.TestCase):
+    def test_a_name_selects_the_suites_of_its_files(self):
+        selection = Selection(["command/keys_test"])
+        self.assertEqual((selection.programs, selection.python_files), (["command_test"], []))
+        self.assertIn("Lcs.*", selection.excluded_cases.split(":"))
+        self.assertNotIn("Slots.*", selection.excluded_cases.split(":"))
+
+    def test_a_source_file_selects_the_tests_of_its_module(self):
+        self.assertEqual(Selection(["server/replica/write/gates.cc"]).programs, ["replica_test"])
+        self.assertRaises(LookupError, Selection, ["no-such-file"])
+
+    def test_the_closest_marker_decides_the_tier(self):
+        for markers, tier in (("", "ci"), ("ci long", "ci"), ("long quick", "long"), ("timing quick", "timing"), ("timing long", "long")):
+            self.assertEqual(tier_of(markers.split()), tier, markers)
+
+    def test_ci_runs_the_cases_for_each_fix_of_a_data_loss(self):
+        named = set(re.findall(r"`(test_\w+)`", section_of("../internals/test-suites.md", "Fixes for data loss")))
+        files = [file for file in Selection([]).python_files if any(name in file.read_text() for name in named) and tiers_in(file) != {"long"}]
+        command = [sys.executable, "-m", "pytest", *files, "--collect-only", "--quiet", "--tier=quick", "--tier=ci"]
+        self.assertTrue(named)
+        self.assertEqual(named - set(re.findall(r"::(test_\w+)", subprocess.check_output(command, cwd=ROOT, text=True))), set())
+
+
+class ErrorReplies(unittest.TestCase):
+    def test_an_error_satisfies_no_assertion_and_no_wait(self):
+        error = ErrorReply("LOADING")
+        self.assertRaises(AssertionError, self.assertTrue, error)
+        self.assertRaises(AssertionError, self.assertFalse, error)
+        self.assertEqual(until(iter([error, b"value"]).__next__, 60, "a value"), b"value")
