@@ -1,5 +1,7 @@
 #include "resp/translate_reply.h"
 
+#include <gtest/gtest.h>
+
 #include <functional>
 
 namespace raftkv::resp {

@@ -2,6 +2,8 @@
 
 #include "server/command/args/args.h"
 
+#include <gtest/gtest.h>
+
 #include <limits>
 
 namespace raftkv::server {

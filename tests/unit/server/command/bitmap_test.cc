@@ -1,3 +1,8 @@
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <random>
+
 #include "server/command/bitmap/bit_row.h"
 #include "tests/unit/server/command/data_world.h"
 

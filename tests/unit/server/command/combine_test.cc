@@ -1,4 +1,6 @@
 // How long it takes to combine sets. All replicas have to do it.
+#include <gtest/gtest.h>
+
 #include "tests/unit/server/command/data_world.h"
 
 namespace raftkv::test {

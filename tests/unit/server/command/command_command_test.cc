@@ -1,5 +1,8 @@
 // COMMAND and its subcommands, and HELP of the containers here.
 
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
 #include "tests/support/run_local.h"
 #include "tests/unit/server/command/data_world.h"
 

@@ -2,6 +2,9 @@
 // change nothing. Two replicas with different hash tables must get the same replies and the same
 // data.
 
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
 #include <functional>
 #include <map>
 #include <random>

@@ -1,5 +1,7 @@
 // Deadlines.
 
+#include <gtest/gtest.h>
+
 #include "tests/unit/server/command/data_world.h"
 
 namespace raftkv::test {

@@ -1,5 +1,8 @@
 // Commands on keys of any type.
 
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
 #include "tests/unit/server/command/data_world.h"
 
 namespace raftkv::test {

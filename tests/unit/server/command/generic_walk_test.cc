@@ -1,5 +1,7 @@
 // Reads that look at the whole keyspace.
 
+#include <gtest/gtest.h>
+
 #include <algorithm>
 #include <set>
 

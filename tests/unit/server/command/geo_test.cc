@@ -1,3 +1,7 @@
+#include <gtest/gtest.h>
+
+#include <random>
+
 #include "server/command/args/portable_math.h"
 #include "server/command/geo/area.h"
 #include "tests/unit/server/command/data_world.h"

@@ -3,6 +3,7 @@
 #include "server/command/args/glob.h"
 
 #include <fnmatch.h>
+#include <gtest/gtest.h>
 #include <malloc.h>
 
 #include <random>

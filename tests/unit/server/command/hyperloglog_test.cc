@@ -1,3 +1,7 @@
+#include <gtest/gtest.h>
+
+#include <random>
+
 #include "tests/unit/server/command/data_world.h"
 
 namespace raftkv::test {

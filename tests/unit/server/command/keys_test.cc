@@ -1,5 +1,7 @@
 // Which arguments are keys, and their slots.
 
+#include <gtest/gtest.h>
+
 #include "server/command/core/command.h"
 
 namespace raftkv::server {

@@ -1,5 +1,8 @@
 // The generated page docs/reference/commands.md.
 
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
 #include <algorithm>
 
 #include "server/command/core/command.h"

@@ -1,5 +1,8 @@
 // Which calls of RAFT.ONCE and RAFT.SESSION are refused before the log, and the keys of the command
 // inside RAFT.ONCE.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
 #include "server/command/transaction/once_command.h"
 
 #include "server/command/scripting/eval_command.h"

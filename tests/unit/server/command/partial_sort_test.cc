@@ -1,5 +1,7 @@
 #include "server/command/args/partial_sort.h"
 
+#include <gtest/gtest.h>
+
 #include <cmath>
 #include <random>
 

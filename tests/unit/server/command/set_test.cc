@@ -1,4 +1,6 @@
 // Set commands, where they follow Redis 8 and Valkey 9. The comparison with Redis 7.0 has the rest.
+#include <gtest/gtest.h>
+
 #include "tests/unit/server/command/data_world.h"
 
 namespace raftkv::test {

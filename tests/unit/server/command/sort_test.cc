@@ -1,3 +1,5 @@
+#include <gtest/gtest.h>
+
 #include "tests/unit/server/command/data_world.h"
 
 namespace raftkv::test {

@@ -1,5 +1,7 @@
 // Stream commands: where they follow Redis 8 and Valkey 9 rather than Redis 7.0, and short calls
 // that could keep all replicas busy for very long, or use up their memory.
+#include <gtest/gtest.h>
+
 #include "tests/unit/server/command/data_world.h"
 
 namespace raftkv::test {

@@ -1,5 +1,7 @@
 // LCS.
 
+#include <gtest/gtest.h>
+
 #include <random>
 
 #include "tests/support/cpu_time.h"

@@ -1,6 +1,9 @@
 // Commands and options of Redis releases after 7.0. The tests can't compare them with a stock
 // server, because Debian has none.
 
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
 #include "tests/unit/server/command/data_world.h"
 
 namespace raftkv::test {

@@ -1,5 +1,7 @@
 // Strings as numbers.
 
+#include <gtest/gtest.h>
+
 #include "tests/unit/server/command/data_world.h"
 
 namespace raftkv::test {

@@ -1,5 +1,7 @@
 // SET and related commands.
 
+#include <gtest/gtest.h>
+
 #include "tests/unit/server/command/data_world.h"
 
 namespace raftkv::test {

@@ -1,5 +1,7 @@
 // The table of all commands: how a command is found, and the errors for unknown ones.
 
+#include <gtest/gtest.h>
+
 #include <algorithm>
 #include <set>
 
