@@ -11,6 +11,8 @@
 #     --report FILE  also write the table to this file, as Markdown
 #     --list         only print the mutants and their mistakes
 #     --check        only check whether each patch still applies to the tree
+#     --quick-tier   test scripts/test.sh instead, in a clone of HEAD: it must fail for each mutant. The default
+#                    mutants are then those of tests/mutants/quick_tier/, named as in quick_tier/log-not-synced
 #
 # The simulator is built in build/. For each mutant, only the units that include a patched file are compiled again,
 # from copies, and are linked before the libraries of build/. A mutant is caught if a seed fails that passes without
@@ -34,13 +36,16 @@ jobs="$(nproc)"
 report=""
 list=0
 check=0
+quick_tier=0
 names=()
+name_of() { local path="${1%.patch}"; say "${path##*mutants/}"; }
 while (($#)); do
   case "$1" in
     -h | --help) usage; exit 0 ;;
     --list) list=1; shift ;;
     --remember) remember=1; shift ;;
     --check) check=1; shift ;;
+    --quick-tier) quick_tier=1; shift ;;
     --seeds | --start | --enough | --jobs | --dir | --report)
       (($# >= 2)) || die "$1 needs a value"
       case "$1" in
@@ -55,7 +60,7 @@ while (($#)); do
       ;;
     -*) die "unknown argument '$1'; see --help" ;;
     *)
-      name="$(basename "$1" .patch)"
+      name="$(name_of "$1")"
       [[ -f "$mutants_dir/$name.patch" ]] || die "there is no mutant '$name'; --list names them"
       names+=("$name")
       shift
@@ -63,7 +68,11 @@ while (($#)); do
   esac
 done
 if ((!${#names[@]})); then
-  for patch in "$mutants_dir"/*.patch; do names+=("$(basename "$patch" .patch)"); done
+  shopt -s nullglob
+  patches=()
+  if ((!quick_tier)); then patches+=("$mutants_dir"/*.patch); fi
+  if ((quick_tier || check)); then patches+=("$mutants_dir"/quick_tier/*.patch); fi
+  for patch in "${patches[@]}"; do names+=("$(name_of "$patch")"); done
 fi
 
 # head_of NAME: the text before the patch. wrong_of NAME: its first part, the mistake, in one line. rule_of NAME:
@@ -158,9 +167,49 @@ remember_seed() {
 }
 cell() { printf '%s' "${1//|/\\|}"; }
 
-mkdir -p "$dir"
+clone="$dir/clone"
+# Without the patches, because the test that they all still apply would catch every mutant.
+reset_clone() {
+  git -C "$clone" checkout -q --force --detach FETCH_HEAD
+  find "$clone/tests/mutants" -name '*.patch' -delete
+}
+test_clone() { (cd "$clone" && env -u RAFTKV_BUILD_DIR -u RAFTKV_SKIP_BUILD PYTEST_ADDOPTS=-x scripts/test.sh 9>&-); }
+test_quick_tier() {
+  local name log verdict caught=0
+  git init -q "$clone"
+  git -C "$clone" fetch -q --update-shallow "$ROOT" HEAD
+  reset_clone
+  say "Running the quick tier without a mutant; the logs are in $dir"
+  test_clone >"$dir/control.log" 2>&1 || die "the quick tier fails without a mutant, see $dir/control.log"
+  for name in "${names[@]}"; do
+    log="$dir/$name.log"
+    reset_clone
+    if ! patch -p1 -s -f --no-backup-if-mismatch -r - -d "$clone" <"$mutants_dir/$name.patch" >"$log" 2>&1; then
+      verdict="does not apply"
+    elif test_clone >"$log" 2>&1; then
+      verdict="SURVIVED"
+    elif grep -q '^ninja: build stopped' "$log"; then
+      verdict="does not build"
+    elif ! grep -qE '\b[1-9][0-9]* (tests? )?failed' "$log"; then
+      verdict="ended without a failed test"
+    else
+      verdict="caught: $(grep -m1 FAILED "$log" || true)"
+      caught=$((caught + 1))
+    fi
+    printf '%-44s %s\n' "$name" "${verdict:0:160}"
+  done
+  say "$(plural "${#names[@]}" mutant): $caught caught"
+  ((caught == ${#names[@]}))
+}
+
+((${#names[@]})) || die "found no mutants in $mutants_dir"
+mkdir -p "$dir/quick_tier"
 exec 9>"$dir/lock"
 flock -n 9 || die "another run uses $dir; choose another with --dir"
+if ((quick_tier)); then
+  test_quick_tier
+  exit
+fi
 (cd "$ROOT" && cmake --preset release) >"$dir/build.log" 2>&1 || die "cmake failed, see $dir/build.log"
 program=""
 
