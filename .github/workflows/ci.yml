@@ -16,7 +16,7 @@ jobs:
       - name: Install git, which the checkout needs
         run: apt-get update -qq && apt-get install -qq -y --no-install-recommends git ca-certificates
       - uses: actions/checkout@v4
-      - name: Install micromamba, without which the tests with Helm are skipped
+      - name: Install micromamba, which the tests with Helm need
         uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none

@@ -26,7 +26,7 @@ jobs:
       - uses: actions/checkout@v4
       - run: git config --global --add safe.directory "$PWD"
       - run: scripts/dev/release.sh "$GITHUB_REF_NAME" packages
-      - run: scripts/test.sh --pgo
+      - run: scripts/test.sh --quick --ci --pgo
       - name: Build and test the tarball
         if: matrix.debian == 13
         run: |

@@ -7,7 +7,7 @@
 #   --suite NAME   bookworm (Debian 12), trixie (Debian 13, the default) or testing
 #   --dir FOLDER   keep the root (about 3 GB) in this folder, and reuse it if it exists. The clone is FOLDER/raftkv.
 #                  By default the root is temporary
-#   --tests        also run scripts/test.sh
+#   --tests        also run scripts/test.sh, and then its --ci tier
 #   -- COMMAND     run this shell command in the clone instead
 #
 # The clone has HEAD, without uncommitted changes. The root uses this machine's mirror and its ccache.
@@ -24,7 +24,7 @@ while (($#)); do
     -h | --help) usage; exit 0 ;;
     --suite) suite="${2:?--suite needs a name}"; shift ;;
     --dir) root="$(absolute "${2:?--dir needs a folder}")"; shift ;;
-    --tests) commands+=' && ./scripts/test.sh' ;;
+    --tests) commands+=' && ./scripts/test.sh && ./scripts/test.sh --ci' ;;
     --) commands="${*:2}"; break ;;
     *) die "unknown argument '$1'; see --help" ;;
   esac

@@ -11,9 +11,7 @@
 #   --built         use the images raftkv:latest and raftkv:redis as they are
 #   --keep          leave the cluster running
 #
-# Needs root, and the packages podman podman-compose runc golang-github-containernetworking-plugin-dnsname curl npm (and
-# debootstrap). The ports that docker-compose.yml publishes must be free. This is not part of scripts/test.sh,
-# because the build takes minutes.
+# Needs root, and installs Podman. The ports that docker-compose.yml publishes must be free.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
@@ -31,9 +29,8 @@ while (($#)); do
     *) die "unknown argument '$1'; see --help" ;;
   esac
 done
-for program in podman podman-compose runc curl; do
-  command -v "$program" >/dev/null || die "$program is missing; see --help for the required packages"
-done
+((EUID == 0)) || die "needs root, for Podman's networks"
+"$ROOT/scripts/bootstrap.sh" run test containers
 
 nodes=(1 2 3 4 5)
 work="$(mktemp -d)"
@@ -144,7 +141,7 @@ find_leader() {
 
 $built || build_image
 say "== In the place of Redis"
-(exec_python tests.containers.replace_image_test)
+(exec_python unittest -v tests.containers.replace_image_test)
 say "== The cluster"
 started=true
 compose up -d >"$work/compose.log" 2>&1 || die "podman-compose: $(tail -n 20 "$work/compose.log")"

@@ -3,7 +3,7 @@
 #
 #   scripts/dev/coverage.sh [NAME ...]
 #
-#   NAME   only these tests, as for scripts/test.sh; default: the quick tests
+#   NAME   only these tests, as for scripts/test.sh; default: the tiers --quick and --ci
 #
 # Prints the share of executed lines for each folder. build-coverage/lines/ has each file with its counts.
 # Code that is in none of the built programs is not counted. The exit code is that of the tests.
@@ -15,6 +15,7 @@ case "${1:-}" in
   -h | --help) usage; exit 0 ;;
   -*) die "unknown argument '$1'; see --help" ;;
 esac
+(($#)) || set -- --quick --ci
 "$ROOT/scripts/bootstrap.sh" coverage
 
 cd "$ROOT"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds the Debian packages and tests them: lintian, piuparts, and machines with a real systemd that follow
-# docs/operating/production.md. Run it by hand: it takes minutes, and needs root and Debian's packages.
+# docs/operating/production.md. It takes minutes, and needs root and Debian's packages.
 #
 #   scripts/dev/debian.sh [--base FOLDER] [lintian] [piuparts] [machines]     default: all three
 #

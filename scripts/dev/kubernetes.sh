@@ -17,7 +17,8 @@ case "${1:-}" in
   -h | --help) usage; exit 0 ;;
   --ipv6) export IP_FAMILY=6; shift ;;
 esac
-(($#)) || set -- /usr/bin/python3 -B -m tests.kubernetes.chart_test
+# The cases share one Kubernetes cluster and take minutes each, so they run without pytest's workers and timeouts.
+(($#)) || set -- /usr/bin/python3 -B -m unittest -v tests.kubernetes.chart_test
 ensure_binaries
 "$ROOT/scripts/bootstrap.sh" run test kubernetes
 "$ROOT/scripts/dev/newer_servers.sh" s3 # the tests can reach no network

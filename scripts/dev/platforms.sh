@@ -4,7 +4,7 @@
 #
 #   scripts/dev/platforms.sh [--roots FOLDER] CHECK ...
 #
-#   bookworm, trixie   the README's two commands on Debian 12, and on Debian 13
+#   bookworm, trixie   the README's two commands and the --ci tier on Debian 12, and on Debian 13
 #   testing            the unit, format and log store tests on Debian testing, with its newest compiler and libraries
 #   clang              the product builds with clang 19
 #   arm64              a cross build; the unit, format and log store tests, and clusters, under qemu-user
@@ -80,8 +80,8 @@ check_arm64() {
     ctest --preset arm64 -j $(nproc) -R '^(unit|formats)' -LE long &&
     qemu-aarch64 build-arm64/tests/log_store_test --gtest_brief=1 '--gtest_filter=-$skipped' &&
     export RAFTKV_BUILD_DIR=/programs RAFTKV_TIME_FACTOR=10 &&
-    python3 -B -m tests.integration.cluster.digest_test -k that_agree &&
-    python3 -B -m tests.integration.commands.transactions_test"
+    python3 -B -m pytest tests/integration/cluster/digest_test.py -k that_agree &&
+    python3 -B -m pytest tests/integration/commands/transactions_test.py"
 }
 
 check_tarball() {

@@ -20,12 +20,6 @@ esac
 [[ -n "$from" ]] || from="$(awk '/^Released from commit/ { gsub(/[`.]/, ""); print $4; exit }' "$ROOT/CHANGELOG.md")"
 say "Upgrading from ${RAFTKV_OLD_SERVER:-${from:-this tree}}"
 if [[ -z "${RAFTKV_OLD_SERVER:-}" && -n "$from" ]]; then
-  commit="$(git -C "$ROOT" rev-parse --verify --quiet "$from^{commit}")" ||
-    die "there is no commit '$from': this needs a clone with its history"
-  old="$ROOT/build-old/$commit"
-  mkdir -p "$old"
-  git -C "$ROOT" archive "$commit" | tar -x -C "$old"
-  "$old/scripts/build.sh" release raftkv-server
-  RAFTKV_OLD_SERVER="$old/build/raftkv-server"
+  RAFTKV_OLD_SERVER="$("$ROOT/scripts/dev/old_server.sh" "$from")"
 fi
 exec "$ROOT/scripts/dev/chaos.sh" --upgrade_from "${RAFTKV_OLD_SERVER:-$(build_dir)/raftkv-server}" "$@"

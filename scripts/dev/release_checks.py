@@ -1,0 +1,337 @@
+#!/usr/bin/python3 -B
+"""Runs the checks that a release must pass, and skips those that have already passed at this commit.
+
+Logs and results are kept in build-checks/. See docs/internals/release-checks.md.
+
+Exit code 0: all selected checks have passed at this commit; 1: a check failed; 3: no check failed, but some did not run,
+or ran on a modified tree.
+"""
+
+import argparse
+import contextlib
+import ctypes
+import fcntl
+import fnmatch
+import json
+import os
+import re
+import signal
+import subprocess
+import sys
+import time
+from pathlib import Path
+from typing import NamedTuple
+
+ROOT = Path(__file__).resolve().parents[2]
+PROGRESS_INTERVAL_S = 60
+CLEANUP_S_MAX = 30
+PR_SET_CHILD_SUBREAPER = 36
+
+# What a check may need but cannot install, and the shell command that detects it.
+PROBES = {
+    "root": "((EUID == 0)) && unshare --mount --net true",
+    "micromamba": "command -v micromamba",
+    "Debian": "grep -x ID=debian /etc/os-release",
+    "Ubuntu 24.04": "grep -x VERSION_CODENAME=noble /etc/os-release",
+    "x86-64": "[[ $HOSTTYPE == x86_64 ]]",
+    "arm64": "[[ $HOSTTYPE == aarch64 ]]",
+    "cgroup v1": "[[ -w /sys/fs/cgroup/memory ]]",
+    "cgroup v1 or RAFTKV_CGROUP": "[[ -w ${RAFTKV_CGROUP:-/sys/fs/cgroup/memory} ]]",
+    "the Git history": "[[ $(git rev-parse --is-shallow-repository) == false ]]",
+}
+
+
+class Check(NamedTuple):
+    name: str
+    command: str
+    needs: tuple = ()  # keys of PROBES
+    sizes: tuple = ()  # for a campaign: what replaces {} in the command, in the full form and in the short form
+    images: tuple = ("debian:13",)  # the nightly workflow has a job for each
+    runner: str = "ubuntu-latest"
+
+    def form(self, short):
+        return "short" if short and self.sizes else "full"
+
+    def command_for(self, form):
+        return self.command.format(self.sizes[form == "short"]) if self.sizes else self.command
+
+
+def all_checks():
+    """The scripts install their own packages, apart from the groups build, run and test."""
+    changelog = (ROOT / "CHANGELOG.md").read_text(encoding="utf-8")
+    releases = dict(re.findall(r"^## (\S+).*\n\s*Released from commit `(\w+)`", changelog, re.MULTILINE))
+    for_tests, for_chroot, for_upgrade = ("root", "micromamba"), ("root", "Debian"), ("root", "the Git history")
+    both_debians = ("debian:13", "debian:12")
+
+    def with_old_server(version, command):
+        return f"old=$(scripts/dev/old_server.sh {releases[version]}) && RAFTKV_OLD_SERVER=$old {command}"
+
+    def simulator(name, flags, *seeds):
+        command = f"build/raftkv-sim {flags} --seeds {{}} --start $((RANDOM * 100000 + 1))"
+        return Check(name, f"scripts/build.sh release raftkv-sim && {command}", sizes=seeds)
+
+    yield Check("tests", "scripts/test.sh --quick --ci --timing", for_tests, images=both_debians)
+    # A case in fencing_test.py needs a server that lacks a feature of 1.2.
+    yield Check("long-tests", with_old_server("1.1.0", "scripts/test.sh --long"),
+                (*for_tests, "the Git history", "cgroup v1 or RAFTKV_CGROUP"), images=both_debians)
+    yield Check("pgo", "scripts/test.sh --quick --ci --timing --pgo", for_tests)
+    yield Check("asan", "scripts/test.sh --quick --ci --timing --asan", for_tests)
+    yield Check("tsan", "scripts/test.sh --quick --ci --timing --tsan", for_tests)
+    yield Check("nounity", "scripts/build.sh nounity")
+    yield Check("tidy", "scripts/dev/tidy.sh")
+    yield Check("model", "scripts/dev/model.sh")
+    yield Check("mutants", "scripts/dev/mutants.sh {}", sizes=("", "tests/mutants/{commit,once,read,vote}-*.patch"))
+    yield Check("mutants-quick-tier", "scripts/dev/mutants.sh --quick-tier")
+
+    yield simulator("simulator", "", 30000, 8000)
+    yield simulator("simulator-liveness", "--liveness", 5000, 2500)
+    yield simulator("simulator-proxy", "--proxy", 5000, 2500)
+    yield simulator("simulator-shards", "--shards", 10000, 3000)
+    yield simulator("simulator-changes", "--changes", 5000, 4000)
+    yield simulator("simulator-shards-changes", "--shards --changes", 5000, 1500)
+
+    # Without root, a chaos run would pass without ever filling a disk.
+    yield Check("chaos", "scripts/dev/chaos.sh --minutes {}", ("root",), (30, 8))
+    yield Check("chaos-shards", "scripts/dev/chaos.sh --shards --minutes {}", ("root",), (30, 8))
+    yield Check("chaos-sidecar", "scripts/dev/chaos.sh --sidecar --secure --minutes {}", ("root",), (20, 8))
+    yield Check("chaos-tsan", "scripts/dev/chaos.sh --tsan --nodes 3 --minutes 10", ("root",))
+    yield Check("hostile", "scripts/dev/hostile.sh --minutes {}", ("root", "cgroup v1 or RAFTKV_CGROUP"), (30, 8))
+    # At the default speed, ten minutes write too little data for a verdict.
+    yield Check("soak", "scripts/dev/soak.sh {}", sizes=("--minutes 120", "--minutes 10 --speed 3"))
+    yield Check("fuzz", "scripts/dev/fuzz.sh {}", sizes=(600, 35))  # seconds for each target
+    yield Check("migration", "scripts/dev/migration.sh --keys {0} && scripts/dev/migration.sh --cluster --keys {0}",
+                sizes=(1000000, 300000))
+    yield Check("migration-writes", "scripts/dev/migration.sh writes --commands {}", sizes=(1000000, 300000))
+    yield Check("migration-resharded", "scripts/dev/migration.sh resharded --runs {}", sizes=(30, 15))
+
+    for version, commit in releases.items():
+        yield Check(f"upgrade-{version}", f"scripts/dev/upgrade.sh --from {commit} --minutes 10 --shards --secure --backup", for_upgrade)
+    rollback = "RAFTKV_BUILD_DIR=$PWD/build /usr/bin/python3 -B -m pytest tests/integration/storage/every_file_test.py::Rollback"
+    yield Check("rollback", "scripts/build.sh release raftkv-server raftkv-cli && " + with_old_server(next(iter(releases)), rollback),
+                ("the Git history",))
+
+    yield Check("redis-suite", "scripts/dev/redis_suite.sh", ("Debian",))
+    yield Check("redis-suite-sidecar", "scripts/dev/redis_suite.sh --sidecar", ("Debian",))
+    yield Check("valkey-suite", "scripts/dev/redis_suite.sh --valkey --jobs 2", ("Debian",))
+    yield Check("applications", "scripts/dev/apps.sh && scripts/dev/apps.sh --sidecar")
+
+    yield Check("packages", "scripts/dev/debian.sh", for_chroot)
+    yield Check("containers", "scripts/dev/containers.sh --debootstrap", for_chroot, images=("debian:12",))
+    # GitHub's runners have only cgroup v2.
+    yield Check("kubernetes", "scripts/dev/kubernetes.sh", (*for_tests, "cgroup v1"), images=())
+    yield Check("kubernetes-ipv6", "scripts/dev/kubernetes.sh --ipv6", (*for_tests, "cgroup v1"), images=())
+
+    for platform in "bookworm", "trixie", "testing", "clang", "tarball", "arm64", "mixed":
+        yield Check(f"platform-{platform}", f"scripts/dev/platforms.sh {platform}", (*for_chroot, "x86-64"))
+    yield Check("native-ubuntu", "scripts/test.sh --quick --ci", (*for_tests, "Ubuntu 24.04"), images=("ubuntu:24.04",))
+    yield Check("native-arm64", "scripts/test.sh --quick --ci", (*for_tests, "arm64"), runner="ubuntu-24.04-arm")
+
+
+def missing_needs(check):
+    return [need for need in check.needs if subprocess.run(["bash", "-c", PROBES[need]], capture_output=True).returncode]
+
+
+def git(*arguments):
+    return subprocess.check_output(["git", *arguments], text=True).strip()
+
+
+def clean_commit():
+    """HEAD, or None if the tree differs from it."""
+    return None if git("status", "--porcelain", "--untracked-files=normal") else git("rev-parse", "HEAD")
+
+
+def modification_times():
+    """These also reveal an edit that has been reverted."""
+    return {path: os.lstat(path).st_mtime_ns for path in git("ls-files", "-z").split("\0") if os.path.lexists(path)}
+
+
+class Run(NamedTuple):
+    name: str
+    commit: str | None  # None if the tree was modified
+    form: str
+    passed: bool
+    log: str
+
+
+OUTPUT = Path("build-checks")
+RESULTS = OUTPUT / "results.jsonl"
+
+
+def runs_of(check):
+    lines = RESULTS.read_text().splitlines() if RESULTS.exists() else []
+    return [run for line in lines if (run := Run(**json.loads(line))).name == check.name]
+
+
+def verdict(runs, commit, form):
+    """A failure cancels earlier passes. A full pass counts for both forms, but a short pass does not cancel a full failure."""
+    passed, failed = set(), set()
+    for run in runs:
+        if commit is None or run.commit != commit:
+            continue
+        if run.passed:
+            passed |= {run.form, "short"}
+            failed -= passed
+        else:
+            passed.clear()
+            failed.add(run.form)
+    return "FAILED" if failed else "passed" if form in passed else "not run"
+
+
+def children():
+    for stat in Path("/proc").glob("[0-9]*/stat"):
+        with contextlib.suppress(OSError):
+            if int(stat.read_bytes().rpartition(b")")[2].split()[1]) == os.getpid():
+                yield int(stat.parent.name)
+
+
+def reap(process):
+    """Also reaps adopted processes, because a test that waits for a server to exit would still find its zombie."""
+    with contextlib.suppress(ChildProcessError):
+        while (ended := os.waitpid(-1, os.WNOHANG))[0]:
+            if ended[0] == process.pid:
+                process.returncode = os.waitstatus_to_exitcode(ended[1])
+
+
+def stop(process):
+    """Gives the check time to remove its mounts and containers, unless Ctrl-C is pressed again. Then kills what is left."""
+    deadline = time.monotonic() + CLEANUP_S_MAX
+    try:
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(process.pid, signal.SIGINT)
+            while time.monotonic() < deadline:
+                time.sleep(0.05)
+                reap(process)
+                os.killpg(process.pid, 0)
+    finally:
+        while pid := next(children(), None):
+            os.kill(pid, signal.SIGKILL)
+            os.waitpid(pid, 0)
+
+
+def tail(log, lines):
+    return subprocess.check_output(["tail", f"-n{lines}", log], errors="replace").rstrip()
+
+
+def execute(command, log):
+    """Returns whether the shell command succeeded."""
+    # Inherited settings could select other programs than this commit's, or fewer tests.
+    environment = {name: value for name, value in os.environ.items() if not re.match("RAFTKV_(?!CGROUP)|GTEST_|PYTEST_", name)}
+    environment.update(RAFTKV_REQUIRE_PREREQUISITES="1", PYTHONUNBUFFERED="1")
+    # Servers leave the process group. Adopting orphans lets stop() find them.
+    ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+    with open(log, "w") as output:
+        process = subprocess.Popen(["bash", "-xc", command], env=environment, start_new_session=True,
+                                   stdin=subprocess.DEVNULL, stdout=output, stderr=output)
+    try:
+        started = reported = time.monotonic()
+        while process.returncode is None:
+            time.sleep(0.05)
+            reap(process)
+            if time.monotonic() - reported >= PROGRESS_INTERVAL_S:
+                reported = time.monotonic()
+                print(f"  {(reported - started) / 60:3.0f} min: {tail(log, 1)[-120:]}")
+    finally:
+        stop(process)
+    return process.returncode == 0
+
+
+def run_check(check, form):
+    """Records the result, and returns whether the check passed."""
+    log = f"{OUTPUT}/{check.name}.{len(runs_of(check)) + 1}.log"
+    print(f"running the {form} form; log: {log}")
+    started, times, commit = time.monotonic(), modification_times(), clean_commit()
+    passed = execute(f"scripts/bootstrap.sh build run test && {check.command_for(form)}", log)
+    if (commit, times) != (clean_commit(), modification_times()):
+        commit = None
+    with RESULTS.open("a") as results:
+        print(json.dumps(Run(check.name, commit, form, passed, log)._asdict()), file=results)
+    if not passed:
+        print(tail(log, 40))
+    print(f"  {'passed' if passed else 'FAILED'} after {time.monotonic() - started:.0f} s{'' if commit else ', on a modified tree'}")
+    return passed
+
+
+def run_checks(checks, short, again):
+    """Returns the checks that failed."""
+    failed = []
+    OUTPUT.mkdir(exist_ok=True)
+    with open(OUTPUT / "lock", "w") as lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            sys.exit("release checks are already running in this checkout")
+        for number, check in enumerate(checks, 1):
+            print(f"[{number}/{len(checks)}] {check.name}: ", end="")
+            if not again and verdict(runs_of(check), clean_commit(), check.form(short)) == "passed":
+                print("already passed at this commit")
+            elif missing := missing_needs(check):
+                print(f"not run: needs {', '.join(missing)}")
+            elif not run_check(check, check.form(short)):
+                failed.append(check)
+    return failed
+
+
+def remarks(check, runs, commit):
+    if missing := missing_needs(check):
+        yield f"needs {', '.join(missing)}"
+    if runs and not runs[-1].commit:
+        yield "last run on a modified tree"
+    # A check that passed only on a repeat keeps showing its failure.
+    for run in runs:
+        if not run.passed and (run is runs[-1] or (commit and run.commit == commit)):
+            yield f"failed in {run.log}"
+
+
+def report(checks, short, just_failed=()):
+    """Prints the status of each check, and returns the exit code."""
+    commit, verdicts = clean_commit(), []
+    print(f"{'check':26}{'at ' + commit[:8] if commit else 'modified tree':15}last passed")
+    for check in checks:
+        runs = runs_of(check)
+        verdicts.append("FAILED" if check in just_failed else verdict(runs, commit, check.form(short)))
+        last = next((f"{run.commit[:8]} ({run.form})" for run in reversed(runs) if run.passed and run.commit), "never")
+        print(f"{check.name:26}{verdicts[-1]:15}{last:18}{'; '.join(remarks(check, runs, commit))}".rstrip())
+    print(", ".join(f"{verdicts.count(word)} {word.lower()}" for word in ("passed", "FAILED", "not run")))
+    return 1 if "FAILED" in verdicts else 3 if "not run" in verdicts else 0
+
+
+def main(checks):
+    parser = argparse.ArgumentParser("scripts/test.sh --release", description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
+    parser.add_argument("names", nargs="*", metavar="NAME", help="a check, or a pattern such as 'chaos*'; default: all checks")
+    parser.add_argument("--short", action="store_true", help="use the short form of each campaign, about ten minutes on two cores")
+    action = parser.add_mutually_exclusive_group()
+    action.add_argument("--again", action="store_true", help="also run the checks that have already passed at this commit")
+    action.add_argument("--status", action="store_true", help="only show the commit and form at which each check last passed")
+    action.add_argument("--list", action="store_true", help="only show the command of each check")
+    action.add_argument("--matrix", action="store_true", help="only print the jobs of the nightly workflow, as JSON")
+    options = parser.parse_intermixed_args()
+    for pattern in options.names:
+        if not any(fnmatch.fnmatch(check.name, pattern) for check in checks):
+            parser.error(f"there is no check '{pattern}'; --list names them")
+    checks = [check for check in checks if any(fnmatch.fnmatch(check.name, pattern) for pattern in options.names or ["*"])]
+
+    if options.matrix:
+        print(json.dumps([{"name": check.name, "image": image, "runner": check.runner} for check in checks for image in check.images]))
+        return 0
+    if options.list:
+        print("\n".join(f"{check.name:26}{check.command_for(check.form(options.short))}" for check in checks))
+        return 0
+    if options.status:
+        return report(checks, options.short)
+
+    sys.stdout.reconfigure(line_buffering=True)
+    for number in signal.SIGINT, signal.SIGTERM, signal.SIGHUP:
+        if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:  # respect nohup
+            signal.signal(number, signal.default_int_handler)
+    if not clean_commit():
+        print("The tree has uncommitted changes, so the results will not count for any commit.")
+    try:
+        return report(checks, options.short, run_checks(checks, options.short, options.again))
+    except KeyboardInterrupt:
+        print("\nInterrupted. Run the command again to resume.")
+        return 130
+
+
+if __name__ == "__main__":
+    os.chdir(ROOT)
+    sys.exit(main(list(all_checks())))

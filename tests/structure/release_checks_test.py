@@ -1,0 +1,145 @@
+"""The list of release checks, and their runner with fake checks in a temporary repository."""
+
+import json
+import os
+import re
+import signal
+import subprocess
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+
+from scripts.dev.release_checks import PROBES, ROOT, Check, all_checks
+
+# The runner kills all of its children, so it needs a process of its own.
+RUNNER = """
+from scripts.dev.release_checks import PROBES, Check, main
+PROBES["a mainframe"] = "false"
+raise SystemExit(main({!r}))
+"""
+CAMPAIGN = Check("campaign", "echo {} >>build/ran && [[ ! -e build/broken ]]", sizes=("full", "short"))
+
+
+class TheList(unittest.TestCase):
+    def test_commands_use_existing_files_and_documented_flags(self):
+        for check in all_checks():
+            self.assertLessEqual(set(check.needs), set(PROBES))
+            command = f"{check.command_for('full')} && {check.command_for('short')}"
+            for path in re.findall(r"[\w/]+\.(?:sh|py)\b", command):
+                self.assertTrue((ROOT / path).exists(), path)
+            # upgrade.sh passes its flags on to chaos.sh.
+            command = re.sub(r"upgrade.sh --from \w+", "chaos.sh", command)
+            for script, arguments in re.findall(r"(scripts/dev/\w+\.sh)([^&]*)", command):
+                for flag in re.findall(r"--[\w-]+", arguments):
+                    self.assertIn(flag, (ROOT / script).read_text(), check.name)
+
+    def test_names_are_unique_and_each_release_has_an_upgrade(self):
+        names = [check.name for check in all_checks()]
+        self.assertCountEqual(names, set(names))
+        releases = (ROOT / "CHANGELOG.md").read_text().count("\nReleased from commit")
+        self.assertEqual(sum(bool(re.fullmatch(r"upgrade-[\d.]+", name)) for name in names), releases)
+
+
+class TheRunner(unittest.TestCase):
+    def setUp(self):
+        self.root = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.checks = [CAMPAIGN]
+        self.shell("git init -q && mkdir build scripts && touch build/ran source && echo '/build*' >.gitignore")
+        (self.root / "scripts/bootstrap.sh").symlink_to("/bin/true")
+        self.commit = self.make_commit()
+
+    def shell(self, command):
+        return subprocess.check_output(command, shell=True, cwd=self.root, text=True)
+
+    def make_commit(self):
+        self.shell("git add . && git -c user.name=Test -c user.email=test@example.com commit -qm Test --allow-empty --no-gpg-sign -n")
+        return self.shell("git rev-parse HEAD")[:8]
+
+    def start(self, *arguments):
+        environment = {**os.environ, "PYTHONPATH": str(ROOT), "RAFTKV_BUILD_DIR": "elsewhere"}
+        return subprocess.Popen([sys.executable, "-Bc", RUNNER.format(self.checks), *arguments], cwd=self.root, env=environment,
+                                stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+
+    def expect(self, code, *arguments):
+        runner = self.start(*arguments)
+        output = runner.communicate()[0]
+        self.assertEqual(runner.returncode, code, output)
+        self.assertNotIn("Traceback", output)
+        return output
+
+    def ran(self):
+        return (self.root / "build/ran").read_text().split()
+
+    def test_a_pass_counts_only_for_its_commit(self):
+        self.expect(0)
+        self.expect(0)
+        self.expect(0, "--short")
+        self.assertEqual(self.ran(), ["full"])
+        self.make_commit()
+        self.assertRegex(self.expect(3, "--status"), rf"not run +{self.commit} \(full\)")
+        self.expect(0)
+        self.assertEqual(self.ran(), ["full", "full"])
+
+    def test_a_short_pass_does_not_count_as_a_full_one(self):
+        self.assertIn(f"{self.commit} (short)", self.expect(0, "--short"))
+        self.expect(0)
+        self.assertEqual(self.ran(), ["short", "full"])
+
+    def test_a_failure_is_hidden_neither_by_an_earlier_pass_nor_by_a_short_one(self):
+        self.expect(0)
+        self.shell("touch build/broken")
+        self.expect(1, "--again")
+        self.expect(1, "--status")
+        self.shell("rm build/broken")
+        self.expect(1, "--short")
+        self.assertIn("failed in build-checks/campaign.2.log", self.expect(0))
+
+    def test_a_dirty_tree_counts_for_no_commit(self):
+        self.shell("touch untracked")
+        self.expect(3)
+        self.shell("touch build/broken")
+        self.expect(1)
+        self.shell("rm untracked")
+        self.assertIn("never", self.expect(3, "--status"))
+
+    def test_an_edit_during_a_check_voids_it_even_if_reverted(self):
+        self.checks = [Check("edit", "echo edit >source && git checkout source")]
+        self.assertRegex(self.expect(3), "never +last run on a modified tree")
+
+    def test_a_check_that_cannot_run_is_not_a_pass(self):
+        self.checks = [CAMPAIGN._replace(needs=("a mainframe",))]
+        self.assertRegex(self.expect(3), "not run +never +needs a mainframe")
+        self.assertEqual(self.ran(), [])
+
+    def test_a_failure_is_logged_and_does_not_stop_later_checks(self):
+        self.checks = [Check("bad", "echo $((6 * 7)) && false"), CAMPAIGN]
+        self.assertIn("1 passed, 1 failed, 0 not run", self.expect(1))
+        self.assertIn("42", (self.root / "build-checks/bad.1.log").read_text())
+
+    def test_checks_are_selected_by_name(self):
+        self.checks.append(Check("bad", "false"))
+        self.expect(0, "camp*")
+        self.assertIn("there is no check 'typo'", self.expect(2, "campaign", "typo"))
+
+    def test_a_check_requires_its_prerequisites_and_ignores_other_builds(self):
+        self.checks = [Check("environment", "[[ $RAFTKV_REQUIRE_PREREQUISITES == 1 && ! -v RAFTKV_BUILD_DIR ]]")]
+        self.expect(0)
+
+    def test_the_matrix_has_a_job_for_each_image(self):
+        self.checks = [Check("twice", "", images=("a", "b")), Check("local", "", images=())]
+        jobs = json.loads(self.expect(0, "--matrix"))
+        self.assertEqual([(job["name"], job["image"]) for job in jobs], [("twice", "a"), ("twice", "b")])
+
+    def test_an_interrupted_check_cleans_up_and_leaves_no_daemon(self):
+        os.mkfifo(self.root / "build/pid")
+        daemon = "setsid --fork sh -c 'echo $$ >build/pid; exec sleep 600'"
+        self.checks = [Check("endless", f"trap 'echo cleanup >build/ran; exit' INT; {daemon}; while :; do sleep 0.1; done")]
+        runner = self.start()
+        pid = int((self.root / "build/pid").read_text())
+        runner.send_signal(signal.SIGINT)
+        runner.communicate()
+        self.assertEqual(runner.returncode, 130)
+        self.assertEqual(self.ran(), ["cleanup"])
+        self.assertRaises(ProcessLookupError, os.kill, pid, 0)
+        self.assertIn("never", self.expect(3, "--status"))
