@@ -28,12 +28,14 @@ QUEUE_LENGTH = 50_000
 Call = collections.namedtuple("Call", "ended value error")
 
 
-def program_for(library):
+def program_for(library, apps=APPS):
     if library == "redis-py":
-        return [install_newest_redis_py(), f"{APPS}/app.py"]
+        return [install_newest_redis_py(), f"{apps}/app.py"]
     if library == "redis-rb":
-        return ["ruby", f"{APPS}/app.rb"]
-    return ["env", f"NODE_PATH={install_newest_node_clients()}/node_modules", "node", f"{APPS}/app.js"]
+        return ["ruby", f"{apps}/app.rb"]
+    if library in ("phpredis", "Predis"):
+        return ["php", f"{apps}/app.php"]
+    return ["env", f"NODE_PATH={install_newest_node_clients()}/node_modules", "node", f"{apps}/app.js"]
 
 
 class Application:

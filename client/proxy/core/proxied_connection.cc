@@ -44,18 +44,12 @@ bool is_blocking_pop(std::string_view request) {
                                            "bzpopmin", "bzpopmax", "bzmpop", "xreadgroup"});
 }
 
-// The status that the client may assume after a request that the proxy has failed itself.
-uint8_t status_after_failure(uint8_t status, std::string_view request) {
-  const std::string_view name = command_name(request);
-  if (same_word(name, "multi")) return status | sidecar::kInMulti;
-  if (same_word(name, "watch")) return status | sidecar::kWatching;
-  if (is_one_of(name, {"exec", "discard"}) && (status & sidecar::kInMulti) != 0)
-    return status & ~(sidecar::kInMulti | sidecar::kMultiFailed | sidecar::kWatching);
-  // Later commands of a pipeline must not run as the wrong user, or in the wrong database. Nor
-  // must the body of an HTTP request, which a web page can make a browser send.
-  if (is_one_of(name, {"auth", "hello", "select", "reset", "client", "quit", "post", "host:"}))
-    return status | sidecar::kPinned;
-  return status;
+// Libraries differ in what they assume after such a command has failed. The last two names begin
+// lines of an HTTP request, which a web page can make a browser send. Its body must not run.
+bool changes_connection_state(std::string_view request) {
+  return is_one_of(command_name(request),
+                   {"multi", "watch", "unwatch", "auth", "hello", "select", "reset", "client",
+                    "subscribe", "psubscribe", "ssubscribe", "monitor", "quit", "post", "host:"});
 }
 
 }  // namespace
@@ -279,27 +273,26 @@ void ProxiedConnection::check_timeout() {
   if (stalled_ms_ >= context_.outcome_timeout_ms) fail_requests(SIZE_MAX);
 }
 
-// Answers up to `count` requests with an error, including all that are in doubt.
+// Answers up to `count` requests with an error, including all that are in doubt. If the errors
+// leave the connection's state ambiguous, the other requests fail too, and the connection ends.
 void ProxiedConnection::fail_requests(size_t count) {
   drop_link();
   if (count == 0 || requests_.empty()) return;
   abandoned_requests_ |= in_doubt_ != 0;
   // The proxy cannot tell which of the requests expect a reply.
   if (has(sidecar::kSilent)) return finish_unresumable();
-  for (; count != 0 && !requests_.empty(); --count) {
+  // A client may or may not continue a transaction, and CLIENT CACHING applies to one command only.
+  bool ambiguous = has(sidecar::kInMulti) || has(sidecar::kCaching) || has(sidecar::kPinned);
+  for (size_t failed = 0; (failed < count || ambiguous) && !requests_.empty(); ++failed) {
     // The errors may be much longer than the requests.
     if (in_doubt_ == 0 && !reads_leader()) break;
     ++(in_doubt_ != 0 ? context_.counters.unknown : context_.counters.refused);
     to_client.append(in_doubt_ != 0 ? kUnknownReply : kNotSentReply);
-    status_ = status_after_failure(status_, requests_.front());
+    ambiguous |= changes_connection_state(requests_.front());
     pop_request();
     read_client();
   }
-  transaction_ = {};
-  if (!has(sidecar::kInMulti)) return;
-  // The rest of the transaction must not run, neither with EXEC nor as single commands.
-  transaction_ = {1, sidecar::request_of("MULTI")};
-  status_ |= sidecar::kMultiFailed;
+  if (ambiguous) finish_unresumable();
 }
 
 void ProxiedConnection::finish_if_done() {

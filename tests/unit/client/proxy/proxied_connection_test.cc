@@ -345,11 +345,47 @@ TEST_F(Sidecar, AfterTheTimeoutOnlySentCommandsAreUnknown) {
   EXPECT_EQ(call(), ":2\r\n");
 }
 
-TEST_F(Sidecar, NoCommandRunsInTheWrongStateAfterATimeout) {
-  wait_without_leader("MULTI\nINCR a");
-  EXPECT_THAT(call("INCR b\nEXEC"), StartsWith("+QUEUED\r\n-EXECABORT"));
+TEST_F(Sidecar, ARefusedChangeOfStateEndsTheConnection) {
+  for (const std::string command :
+       {"MULTI", "WATCH k", "UNWATCH", "AUTH p", "HELLO 3", "SELECT 1", "RESET", "CLIENT REPLY OFF",
+        "SUBSCRIBE c", "PSUBSCRIBE c", "SSUBSCRIBE c", "MONITOR", "QUIT"}) {
+    reconnect();
+    EXPECT_THAT(wait_without_leader(command + "\nINCR n"), MatchesRegex("(-CLUSTERDOWN .*\n){2}"));
+    EXPECT_TRUE(connection->finished()) << command;
+  }
+}
+
+TEST_F(Sidecar, AnErrorOfTheProxyEndsAConnectionWhoseStateDependsOnTheCommand) {
+  for (const char* state : {"MULTI", "MULTI\nNOSUCH", "HELLO 3\nSUBSCRIBE c",
+                            "HELLO 3\nCLIENT TRACKING ON OPTOUT\nCLIENT CACHING NO"}) {
+    for (const char* command : {"GET k", "EXEC", "DISCARD"}) {
+      reconnect();
+      call(state);
+      connection->from_client.append(fmt::format("{}\n", command));
+      connection->advance();
+      connection->to_leader.clear();
+      context.route.reachable = false;
+      for (uint64_t ms = 0; ms <= kTimeoutMs; ms += 500, context.now_ms += 500)
+        connection->advance();
+      context.route.reachable = true;
+      EXPECT_THAT(call(), HasSubstr("-UNKNOWN"));
+      EXPECT_TRUE(connection->finished()) << state << ", " << command;
+    }
+  }
+}
+
+// Some libraries would reconnect, and run the transaction without its WATCH.
+TEST_F(Sidecar, ARefusedReadKeepsTheConnectionAndItsWatch) {
+  call("WATCH n");
   cut();
-  wait_without_leader("SELECT 1");
+  EXPECT_THAT(wait_without_leader("GET n"), StartsWith("-CLUSTERDOWN"));
+  EXPECT_THAT(call("MULTI\nINCR n\nEXEC"), EndsWith("*-1\r\n"));
+}
+
+TEST_F(Sidecar, ALostSessionFailsTheRestOfATransaction) {
+  lose_replies_to("MULTI");
+  client.call(fmt::format("RAFT.SESSION CLOSE {}", context.route.session));
+  EXPECT_THAT(call("INCR n\nEXEC"), MatchesRegex("-UNKNOWN .*\n(-CLUSTERDOWN .*\n){2}"));
   EXPECT_TRUE(connection->finished());
 }
 
