@@ -11,6 +11,10 @@ namespace {
 constexpr uint64_t kSweepMs = 50;
 constexpr uint64_t kLingerMs = 500;
 constexpr int kAcceptsPerEvent = 64;
+// The measured peak of a connection besides its buffers, when all links reopen after a failover.
+// tls::Stream can count its own allocations only with jemalloc, which raftkv-cli does not use.
+constexpr size_t kPlainClientBytes = size_t{2} << 10;
+constexpr size_t kTlsClientBytes = size_t{44} << 10;
 
 // Raises the limit on open files, and returns how many clients it allows.
 size_t reserve_descriptors() {
@@ -30,7 +34,10 @@ ClientPool::ClientPool(Environment& environment, const LeaderFinder& finder, Ses
     : environment_(environment),
       finder_(finder),
       keeper_(keeper),
-      clients_max_(reserve_descriptors()) {
+      client_bytes_(environment.plan.tls.context ? kTlsClientBytes : kPlainClientBytes),
+      // Idle connections must leave room for buffers, or they would get the busy ones evicted.
+      clients_max_(std::min<size_t>(reserve_descriptors(),
+                                    environment.plan.memory_bytes_max / 8 * 7 / client_bytes_)) {
   listener_.emplace(environment.loop, std::move(listener), [this] { accept(); });
 }
 
@@ -82,8 +89,10 @@ void ClientPool::serve(Client& client) {
   client.socket->watch(connection.reads_client());
   if (client.link) client.link->watch(connection.reads_leader());
   memory_ -= client.memory;
-  client.memory = connection.memory() + (client.link ? client.link->memory() : 0);
+  client.memory = client_bytes_ + connection.memory() + (client.link ? client.link->memory() : 0);
   memory_ += client.memory;
+  // Throttling starts early, because requests that were already read are copied when they are sent.
+  environment_.context.memory_is_short = memory_ > environment_.plan.memory_bytes_max / 4;
 }
 
 // The loop ends, because the connection delays its next attempt after repeated failures.

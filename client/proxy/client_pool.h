@@ -52,6 +52,7 @@ class ClientPool {
   Environment& environment_;
   const LeaderFinder& finder_;
   SessionKeeper& keeper_;
+  const size_t client_bytes_;
   const size_t clients_max_;
   std::optional<Socket> listener_;
   std::map<uint64_t, Client> clients_;

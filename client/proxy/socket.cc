@@ -174,6 +174,7 @@ void Socket::send(ByteQueue& from) {
     from.consume(batch.size());
     records.erase(0, write(records));
   }
+  if (records.empty() && records.capacity() > ByteQueue::kKeptBytes) records.shrink_to_fit();
 }
 
 void Socket::watch(bool reads) {

@@ -8,6 +8,8 @@ namespace raftkv::client::proxy {
 
 class ByteQueue {
  public:
+  static constexpr size_t kKeptBytes = 4096;  // the capacity that an empty buffer may keep
+
   // Valid until the next change.
   std::string_view view() const { return std::string_view(bytes_).substr(consumed_); }
   size_t size() const { return bytes_.size() - consumed_; }
@@ -25,8 +27,6 @@ class ByteQueue {
   }
 
  private:
-  static constexpr size_t kKeptBytes = 4096;
-
   std::string bytes_;
   size_t consumed_ = 0;
 };

@@ -13,8 +13,11 @@ using sidecar::FrameKind;
 namespace {
 
 constexpr size_t kPipelineBytesMax = size_t{1} << 20;
-constexpr size_t kUnreadReplyBytesMax = size_t{16} << 20;
-constexpr size_t kUnreadBytesBeforeLoginMax = size_t{256} << 10;
+constexpr size_t kShortPipelineBytesMax = size_t{32} << 10;
+// The sockets' own buffers keep a fast reader busy, so more would only cost memory.
+constexpr size_t kUnreadReplyBytesMax = size_t{64} << 10;
+// Errors may be much longer than their requests, and a pipeline should fail as a whole.
+constexpr size_t kUnreadErrorBytesMax = size_t{16} << 20;
 constexpr uint64_t kRetryDelayMinMs = 10;
 constexpr uint64_t kRetryDelayMaxMs = 1000;
 // How long a pop may be delayed, as by CLIENT PAUSE, after its client has stopped sending.
@@ -219,7 +222,7 @@ bool ProxiedConnection::lacks_login() const {
 
 void ProxiedConnection::read_client() {
   while (!finished_ && !from_client.empty() && requests_.size() < kPipelineMax &&
-         request_bytes_ < kPipelineBytesMax) {
+         request_bytes_ < pipeline_bytes_max()) {
     if (cuts_pipeline() && !(requests_.empty() && in_transaction())) return;
     // An unanswered request may be a login.
     const bool strict = lacks_login() && requests_.empty();
@@ -265,7 +268,8 @@ void ProxiedConnection::check_timeout() {
   if (const auto last = std::exchange(last_stalled_at_ms_, std::nullopt))
     stalled_ms_ += std::min(context_.now_ms - *last, kClockStepMaxMs);
   const bool listens = has_link() && (has(sidecar::kPinned) || has(sidecar::kCaching));
-  const bool works = link_ == Link::kServing && route_.reachable && !client_eof_;
+  const bool works =
+      link_ == Link::kServing && route_.reachable && (!client_eof_ || is_backlogged());
   if (works ? requests_.empty() || blocked_since_ms_ : requests_.empty() && !listens)
     stalled_ms_ = 0;
   if (finished_ || works || (requests_.empty() && !listens)) return;
@@ -284,8 +288,9 @@ void ProxiedConnection::fail_requests(size_t count) {
   // A client may or may not continue a transaction, and CLIENT CACHING applies to one command only.
   bool ambiguous = has(sidecar::kInMulti) || has(sidecar::kCaching) || has(sidecar::kPinned);
   for (size_t failed = 0; (failed < count || ambiguous) && !requests_.empty(); ++failed) {
-    // The errors may be much longer than the requests.
-    if (in_doubt_ == 0 && !reads_leader()) break;
+    const bool full =
+        context_.memory_is_short ? is_backlogged() : to_client.size() >= kUnreadErrorBytesMax;
+    if (in_doubt_ == 0 && full) break;
     ++(in_doubt_ != 0 ? context_.counters.unknown : context_.counters.refused);
     to_client.append(in_doubt_ != 0 ? kUnknownReply : kNotSentReply);
     ambiguous |= changes_connection_state(requests_.front());
@@ -296,7 +301,7 @@ void ProxiedConnection::fail_requests(size_t count) {
 }
 
 void ProxiedConnection::finish_if_done() {
-  if (lacks_login() && to_client.size() > kUnreadBytesBeforeLoginMax) {
+  if (lacks_login() && is_backlogged()) {
     to_client.clear();
     finished_ = true;
   }
@@ -342,15 +347,23 @@ void ProxiedConnection::abort() {
 
 // --- resources -----------------------------------------------------------------------------------
 
+bool ProxiedConnection::is_backlogged() const {
+  return to_client.size() >= kUnreadReplyBytesMax;
+}
+
+size_t ProxiedConnection::pipeline_bytes_max() const {
+  return context_.memory_is_short ? kShortPipelineBytesMax : kPipelineBytesMax;
+}
+
 // Many clients send a whole pipeline before they read, and a blocked client may hang up behind any
 // amount of input. In these cases only the proxy's memory limit applies.
 bool ProxiedConnection::reads_client() const {
-  return !client_eof_ && (from_client.size() < kPipelineBytesMax || requests_.empty() ||
+  return !client_eof_ && (from_client.size() < pipeline_bytes_max() || requests_.empty() ||
                           !reads_leader() || blocked_since_ms_);
 }
 
 bool ProxiedConnection::reads_leader() const {
-  return to_client.size() < kUnreadReplyBytesMax || link_ == Link::kAttaching;
+  return !is_backlogged() || link_ == Link::kAttaching;
 }
 
 size_t ProxiedConnection::memory() const {

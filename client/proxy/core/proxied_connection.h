@@ -43,6 +43,7 @@ struct ProxyContext {
   uint64_t now_ms = 0;           // monotonic
   uint64_t link_lost_at_ms = 0;  // a hint that the leader may have changed
   bool attach_failed = false;    // a hint that the leader may refuse new links
+  bool memory_is_short = false;  // connections should buffer as little as they can
   Route route{};
   Counters counters{};
 };
@@ -110,6 +111,8 @@ class ProxiedConnection {
   bool has(resp::sidecar::Status bit) const { return (status_ & bit) != 0; }
   bool in_transaction() const;
   bool lacks_login() const;
+  bool is_backlogged() const;
+  size_t pipeline_bytes_max() const;
   bool cuts_pipeline() const { return draining_ && context_.now_ms >= cut_pipeline_at_ms_; }
 
   ProxyContext& context_;

@@ -325,6 +325,18 @@ TEST_F(Sidecar, OnlyADelayedPopIsAbandonedWhenItsClientStopsSending) {
   }
 }
 
+TEST_F(Sidecar, AHalfClosedClientMayReadSlowly) {
+  call("SET k " + std::string(50'000, 'v'));
+  connection->from_client.append("GET k\nGET k\n");
+  step();
+  ASSERT_FALSE(connection->reads_leader());
+  connection->from_client.append("INCR n\n");
+  connection->on_client_eof();
+  for (uint64_t ms = 0; ms < 2 * kTimeoutMs; ms += 500, context.now_ms += 500)
+    connection->advance();
+  EXPECT_TRUE(call().ends_with(":1\r\n"));
+}
+
 TEST_F(Sidecar, ARecoveredWriteHasOneChangeEvent) {
   ASSERT_EQ(client.call("RAFT.CHANGES SET s"), "+OK\r\n");
   const int before = std::stoi(client.call("XLEN s").substr(1));
