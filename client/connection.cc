@@ -18,8 +18,8 @@ namespace {
 constexpr const char* kTimedOut = "timed out";
 constexpr const char* kClosedByNode = "connection closed by the server";
 
-std::vector<std::string>& process_auth_command() {
-  static std::vector<std::string> login;
+Login& login_of_process() {
+  static Login login;
   return login;
 }
 
@@ -74,16 +74,12 @@ void Connection::Close::operator()(redisContext* context) const {
   redisFree(context);
 }
 
-void Connection::use_password(std::string password, std::string user) {
-  process_auth_command().clear();
-  if (user.empty() && password.empty()) return;
-  process_auth_command().emplace_back("AUTH");
-  if (!user.empty()) process_auth_command().push_back(std::move(user));
-  process_auth_command().push_back(std::move(password));
+void Connection::use_login(Login login) {
+  login_of_process() = std::move(login);
 }
 
-const std::vector<std::string>& Connection::process_login() {
-  return process_auth_command();
+const Login& Connection::process_login() {
+  return login_of_process();
 }
 
 const TlsOptions& Connection::process_tls() {
@@ -98,22 +94,21 @@ Result<Connection> Connection::connect(const Address& address, Deadline deadline
                                        Failure* failure) {
   IoLoop loop;
   return loop.run(
-      open(loop, address, deadline, process_tls_options(), process_auth_command(), failure));
+      open(loop, address, deadline, process_tls_options(), login_of_process(), failure));
 }
 
 Task<Result<Connection>> Connection::connect(IoLoop& loop, Address address, Deadline deadline) {
-  return open(loop, std::move(address), deadline, process_tls_options(), process_auth_command());
+  return open(loop, std::move(address), deadline, process_tls_options(), login_of_process());
 }
 
 Result<Connection> Connection::connect_without_login(const Address& address, const TlsOptions& tls,
                                                      Deadline deadline) {
   IoLoop loop;
-  return loop.run(open(loop, address, deadline, tls, {}));
+  return loop.run(open(loop, address, deadline, tls, Login()));
 }
 
 Task<Result<Connection>> Connection::open(IoLoop& loop, Address address, Deadline deadline,
-                                          TlsOptions tls, std::vector<std::string> login,
-                                          Failure* failure) {
+                                          TlsOptions tls, Login login, Failure* failure) {
   if (failure != nullptr) *failure = Failure::kOther;
   redisContext* context = redisConnectNonBlock(address.host.c_str(), address.port);
   if (context == nullptr) co_return std::unexpected("out of memory");
@@ -125,22 +120,21 @@ Task<Result<Connection>> Connection::open(IoLoop& loop, Address address, Deadlin
   socklen_t size = sizeof error;
   if (getsockopt(context->fd, SOL_SOCKET, SO_ERROR, &error, &size) != 0) error = errno;
   if (error != 0) co_return std::unexpected(error_text(error));
-  if (tls.context) {
-    connection.tls_ =
-        tls::Stream::connect(tls.context, tls.server_name.empty() ? address.host : tls.server_name,
-                             tls.insecure ? tls::Verify::kNo : tls::Verify::kYes);
+  connection.tls_ = tls.open_stream(address.host);
+  if (connection.tls_) {
     const auto done = co_await connection.handshake(loop, deadline);
     if (!done && failure != nullptr) *failure = connection.failure();
     if (!done) co_return std::unexpected("TLS: " + done.error().text);
   }
-  if (!login.empty()) {
+  for (auto auth = login.command(); !auth.empty() && !connection.refusal_; auth = login.command()) {
     // No command is sent before the reply. After a failed login it would run as another user: as
     // `default`, or as the user that the certificate names.
-    connection.append(login);
+    connection.append(auth);
     auto reply = co_await connection.receive(loop, deadline);
     if (!reply && failure != nullptr) *failure = connection.failure();
     if (!reply) co_return std::unexpected(std::move(reply).error());
-    if (!is_logged_in(*reply)) connection.refusal_ = *std::move(reply);
+    if (is_logged_in(*reply)) break;
+    if (!login.renew(auth, reply->text)) connection.refusal_ = *std::move(reply);
   }
   co_return connection;
 }

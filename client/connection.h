@@ -14,6 +14,7 @@
 #include "base/error.h"
 #include "base/tls/stream.h"
 #include "client/address.h"
+#include "client/credentials.h"
 #include "client/io_loop.h"
 #include "client/reply.h"
 #include "client/task.h"
@@ -23,12 +24,6 @@ struct redisContext;
 namespace raftkv::client {
 
 inline constexpr std::chrono::milliseconds kNodeTimeout{1000};  // the timeout for one node's reply
-
-struct TlsOptions {
-  tls::Context context{};     // see Context::for_client(). None: plain text
-  std::string server_name{};  // that the certificate must have; empty: the host of the address
-  bool insecure = false;      // any certificate is accepted
-};
 
 // Functions that wait have two forms: one blocks the thread, the other is a coroutine on an IoLoop.
 //
@@ -48,14 +43,12 @@ class Connection {
     kOwnCertificateRefused,
   };
 
-  // Sets the password with which each later connection of this process logs in. Without a `user` it
-  // is that of `default`; if both are empty, there is no login. To be called before the first
-  // connection is made.
-  static void use_password(std::string password, std::string user = "");
+  // Sets the login of all connections. Call it before the first one is made.
+  static void use_login(Login login);
   // Sets the TLS options of all connections. Call it before the first one is made.
   static void use_tls(TlsOptions tls);
-  // What these two have set. The login is the words of AUTH, or empty.
-  static const std::vector<std::string>& process_login();
+  // What these two have set.
+  static const Login& process_login();
   static const TlsOptions& process_tls();
 
   // If `address` has a host name, the system's resolver blocks the thread, also that of an IoLoop,
@@ -110,10 +103,8 @@ class Connection {
 
   explicit Connection(redisContext* context) : context_(context) {}
 
-  // `login`: the words of AUTH; none if there is no login.
   [[nodiscard]] static Task<Result<Connection>> open(IoLoop& loop, Address address,
-                                                     Deadline deadline, TlsOptions tls,
-                                                     std::vector<std::string> login,
+                                                     Deadline deadline, TlsOptions tls, Login login,
                                                      Failure* failure = nullptr);
   [[nodiscard]] Task<Result<>> handshake(IoLoop& loop, Deadline deadline);
   [[nodiscard]] Task<Result<>> exchange(IoLoop& loop, Deadline deadline);

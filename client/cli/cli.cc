@@ -147,17 +147,20 @@ LocalNode default_nodes(const Console& console) {
   return fallback;
 }
 
-// The password that the user has given, or else that of `node`.
-Result<std::string> password_for(const CommonFlags& common, const LocalNode& node) {
+// Uses the password that the user has given, or else that of `node`.
+Result<Login> login_for(const CommonFlags& common, const Urls& urls, const LocalNode& node) {
   auto given = find_password(common.password_file, {"RAFTKV_PASSWORD", "REDISCLI_AUTH"});
   if (!given) {
     return std::unexpected(
         fmt::format("--password_file {}: {}", common.password_file, given.error().text));
   }
-  if (!given->empty() || (!common.user.empty() && common.user != "default")) return given;
-  if (node.password_file.empty()) return node.password;
-  auto stored = find_password(node.password_file, {});
-  if (stored) return stored;
+  const std::string& user = urls.user.empty() ? common.user : urls.user;
+  if (!urls.password.empty()) return Login(user, urls.password);
+  if (!given->empty() || (!common.user.empty() && common.user != "default"))
+    return Login(user, *given, common.password_file);
+  if (node.password_file.empty()) return Login(user, node.password);
+  auto stored = read_password(node.password_file);
+  if (stored) return Login(user, *stored, node.password_file);
   return std::unexpected(fmt::format("{}: {}", node.password_file, stored.error().text));
 }
 
@@ -197,15 +200,14 @@ int run_command(const CliCommandSpec& entry, std::span<const std::string> args,
     return usage_error(console, fmt::format("{}: --nodes: {}", entry.name, nodes.error().text),
                        see);
   }
-  const auto password = password_for(common, local);
-  if (!password) {
-    return usage_error(console, fmt::format("{}: {}", entry.name, password.error().text), see);
+  const auto login = login_for(common, *urls, local);
+  if (!login) {
+    return usage_error(console, fmt::format("{}: {}", entry.name, login.error().text), see);
   }
-  auto tls = common.tls.options();
+  auto tls = common.tls.options(console.err);
   if (!tls) return usage_error(console, fmt::format("{}: {}", entry.name, tls.error().text), see);
   Connection::use_tls(std::move(*tls));
-  Connection::use_password(urls->password.empty() ? *password : urls->password,
-                           urls->user.empty() ? common.user : urls->user);
+  Connection::use_login(*login);
   return command->run(console, *nodes, common);
 }
 

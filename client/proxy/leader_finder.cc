@@ -13,6 +13,7 @@ constexpr uint64_t kPollMs = 200;
 constexpr uint64_t kSearchMs = 5000;
 constexpr uint64_t kLeaderSilenceMs = 1000;
 constexpr uint64_t kSlowRetryMs = 1000;
+constexpr uint64_t kLoginCheckMs = 5000;
 
 // Returns what to tell the operator if this error reply is permanent.
 std::string explain_refusal(const std::string& error) {
@@ -67,7 +68,8 @@ void LeaderFinder::tick() {
 void LeaderFinder::check_new_links() {
   probe_.check_timeout();
   if (!route_.reachable || probe_.busy() || probe_.elapsed_ms() < kSlowRetryMs) return;
-  if (!std::exchange(environment_.context.attach_failed, false) && !new_links_fail_) return;
+  const bool suspect = std::exchange(environment_.context.attach_failed, false) || new_links_fail_;
+  if (!suspect && probe_.elapsed_ms() < kLoginCheckMs) return;
   probe_.ask(leader_, resp::sidecar::request_of("RAFT.PROXY", "LEADER"),
              [this](const Result<std::string>& reply) {
                if (!reply && !new_links_fail_)
@@ -155,7 +157,7 @@ void LeaderFinder::follow(const Node& node, uint64_t term) {
   if (term != route_.term || (moves && !route_.reachable)) {
     ++route_.epoch;
     probe_.reset();
-    new_links_fail_ = false;
+    environment_.context.attach_failed |= std::exchange(new_links_fail_, false);
   } else if (moves && !node.is_member) {
     return;
   }

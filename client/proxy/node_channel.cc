@@ -5,6 +5,19 @@
 
 namespace raftkv::client::proxy {
 
+std::string encode_login(const std::vector<std::string>& words) {
+  const std::vector<std::string_view> views(words.begin(), words.end());
+  return views.empty() ? "" : resp::sidecar::encode_request(views);
+}
+
+bool Environment::renew_login(const std::vector<std::string>& sent, std::string_view error) {
+  if (!plan.login.renew(sent, error)) return false;
+  const std::string login = encode_login(plan.login.command());
+  if (std::exchange(context.login, login) != login)
+    plan.log("switching to the new password in the password file");
+  return true;
+}
+
 void Environment::read_clock() {
   timespec now{};
   clock_gettime(CLOCK_BOOTTIME, &now);
@@ -13,14 +26,8 @@ void Environment::read_clock() {
 
 std::unique_ptr<Socket> Target::connect(const Environment& environment,
                                         Socket::OnReady on_ready) const {
-  const TlsOptions& options = environment.plan.tls;
-  std::unique_ptr<tls::Stream> stream;
-  if (options.context) {
-    stream = tls::Stream::connect(options.context,
-                                  options.server_name.empty() ? address.host : options.server_name,
-                                  options.insecure ? tls::Verify::kNo : tls::Verify::kYes);
-  }
-  return std::make_unique<Socket>(environment.loop, endpoint, std::move(stream),
+  return std::make_unique<Socket>(environment.loop, endpoint,
+                                  environment.plan.tls.open_stream(address.host),
                                   std::move(on_ready));
 }
 
@@ -29,11 +36,15 @@ void NodeChannel::ask(const Target& target, std::string_view request, OnReply on
   asked_at_ms_ = environment_.context.now_ms;
   if (!connected()) {
     socket_ = target.connect(environment_, [this] { on_ready(); });
-    output_.append(environment_.context.login);
-    awaits_login_ = !output_.empty();
+    log_in();
   }
-  output_.append(request);
+  request_ = request;
   flush();
+}
+
+void NodeChannel::log_in() {
+  login_ = environment_.plan.login.command();
+  output_.append(encode_login(login_));
 }
 
 void NodeChannel::on_ready() {
@@ -44,14 +55,21 @@ void NodeChannel::on_ready() {
     const char type = input_.view().front();
     std::string line(input_.view().substr(1, end - 1));
     input_.consume(end + 2);
-    if (type == '-') return finish(make_error(ErrorCode::kErrorReply, std::move(line)));
-    if (!std::exchange(awaits_login_, false)) return finish(line);
+    const std::vector<std::string> login = std::exchange(login_, {});
+    if (type != '-') {
+      if (login.empty()) return finish(line);
+    } else if (!login.empty() && environment_.renew_login(login, line)) {
+      log_in();
+    } else {
+      return finish(make_error(ErrorCode::kErrorReply, std::move(line)));
+    }
   }
   if (input_.size() > kLineBytesMax) return finish(std::unexpected("the reply is too long"));
   flush();
 }
 
 void NodeChannel::flush() {
+  if (login_.empty()) output_.append(std::exchange(request_, {}));
   socket_->send(output_);
   socket_->watch(true);
   if (socket_->ended()) finish(std::unexpected(socket_->why_ended()));

@@ -8,6 +8,9 @@
 
 namespace raftkv::client::proxy {
 
+// Returns the request for the words of Login::command(), or nothing if there are none.
+std::string encode_login(const std::vector<std::string>& words);
+
 // What the parts of a running proxy share.
 struct Environment {
   uv_loop_t* loop;
@@ -16,6 +19,8 @@ struct Environment {
 
   // Updates context.now_ms. That clock includes the time for which the machine was suspended.
   void read_clock();
+  // As Login::renew(), and updates context.login.
+  bool renew_login(const std::vector<std::string>& sent, std::string_view error);
 };
 
 // A node, and the endpoint at which it is reached.
@@ -48,6 +53,7 @@ class NodeChannel {
   uint64_t elapsed_ms() const { return environment_.context.now_ms - asked_at_ms_; }
 
  private:
+  void log_in();
   void on_ready();
   void flush();
   void finish(const Result<std::string>& reply);
@@ -56,7 +62,8 @@ class NodeChannel {
   std::unique_ptr<Socket> socket_;
   ByteQueue input_;
   ByteQueue output_;
-  bool awaits_login_ = false;
+  std::vector<std::string> login_;  // sent, but not accepted yet
+  std::string request_;             // waits for the login
   OnReply on_reply_;
   uint64_t asked_at_ms_ = 0;
 };

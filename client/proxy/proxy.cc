@@ -20,11 +20,10 @@ volatile std::sig_atomic_t stop_requested = 0;
 
 ProxyContext make_context(const ProxyPlan& plan) {
   ProxyContext context{.secret = std::string(resp::sidecar::kSecretBytes, '\0'),
+                       .login = encode_login(plan.login.command()),
                        .outcome_timeout_ms = plan.outcome_timeout_ms};
   const int error = getentropy(context.secret.data(), context.secret.size());
   RAFTKV_CHECK(error == 0, "could not get random bytes from the kernel");
-  const std::vector<std::string_view> login(plan.login.begin(), plan.login.end());
-  if (!login.empty()) context.login = resp::sidecar::encode_request(login);
   // A request is in several buffers at once.
   context.limits.request_bytes_max =
       std::min<size_t>(context.limits.request_bytes_max, plan.memory_bytes_max / 4);
@@ -69,6 +68,9 @@ class Proxy {
 
   void tick() {
     environment_.read_clock();
+    if (const std::string error = std::exchange(environment_.context.attach_error, {});
+        !error.empty())
+      environment_.renew_login(environment_.plan.login.command(), error);
     finder_.tick();
     keeper_.tick(finder_.leader());
     if (stop_requested != 0) return shut_down();

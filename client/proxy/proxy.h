@@ -18,10 +18,10 @@ struct ProxyPlan {
   std::optional<Address> http{};
   std::vector<Address> nodes{};
   TlsOptions tls{};
-  std::vector<std::string> login{};  // the words of AUTH; may be empty
-  uint64_t node_timeout_ms = 0;      // for the proxy's own requests
+  Login login{};
+  uint64_t node_timeout_ms = 0;  // for the proxy's own requests
   uint64_t outcome_timeout_ms = 0;
-  uint64_t memory_bytes_max = 0;  // of the buffers of all connections
+  uint64_t memory_bytes_max = 0;  // of all connections and their buffers
   std::function<void()> on_ready{};
   std::function<void(const std::string&)> log{};
 };

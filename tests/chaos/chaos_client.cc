@@ -63,7 +63,7 @@ int main(int argc, char** argv) {
   if (const char *password = std::getenv("RAFTKV_PASSWORD"), *user = std::getenv("RAFTKV_USER");
       password != nullptr && user != nullptr) {
     client::Connection::use_tls(client::TlsFlags("").options().value());
-    client::Connection::use_password(password, user);
+    client::Connection::use_login(client::Login(user, password));
   }
   plan.nodes = *std::move(addresses);
   plan.epoch_ns = epoch_ms * 1'000'000;

@@ -67,7 +67,7 @@ class MigrateCommand : public CliCommand {
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
     ConsoleReporter reporter(console, common.command);
-    const auto source = source_flags_.options();
+    const auto source = source_flags_.options(console.err);
     if (!source) return reporter.fail(source.error(), kExitUsage);
     plan_.source = *source;
     if (dry_run_) {
@@ -164,7 +164,9 @@ class CutoverCommand : public CliCommand {
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
     ConsoleReporter reporter(console, common.command);
-    plan_.source = [this](const std::string& recorded) { return source_flags_.options(recorded); };
+    plan_.source = [this, &console](const std::string& recorded) {
+      return source_flags_.options(console.err, recorded);
+    };
     plan_.timeout = common.timeout();
     if (reverse_) {
       const auto reverse = reverse_plan(common);
@@ -261,7 +263,7 @@ class CompareCommand : public CliCommand {
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
     ConsoleReporter reporter(console, common.command);
-    const auto source = source_flags_.options();
+    const auto source = source_flags_.options(console.err);
     if (!source) return reporter.fail(source.error().text, kExitUsage);
     const auto found = verify_all(nodes, *source, skip_, reporter);
     if (!found) return reporter.fail(found.error().text);

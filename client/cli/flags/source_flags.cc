@@ -24,7 +24,8 @@ void SourceFlags::declare(Flags& flags, bool required) {
                "time out if the source or the cluster is unresponsive for this many seconds");
 }
 
-Result<RedisSource::Options> SourceFlags::options(const std::string& default_from) {
+Result<RedisSource::Options> SourceFlags::options(const PrintWarning& warn,
+                                                  const std::string& default_from) {
   const auto url = tls_.read_urls(from_.empty() ? default_from : from_);
   const auto address = url ? parse_address(url->addresses) : std::unexpected(url.error());
   if (!address) return std::unexpected("--from: " + address.error().text);
@@ -33,11 +34,13 @@ Result<RedisSource::Options> SourceFlags::options(const std::string& default_fro
     return std::unexpected(
         fmt::format("--from_password_file {}: {}", password_file_, password.error().text));
   }
-  auto tls = RAFTKV_TRY(tls_.options());
+  auto tls = RAFTKV_TRY(tls_.options(warn));
+  const std::string& user = url->user.empty() ? user_ : url->user;
+  Login login =
+      url->password.empty() ? Login(user, *password, password_file_) : Login(user, url->password);
   return RedisSource::Options{.address = *address,
                               .tls = std::move(tls),
-                              .user = url->user.empty() ? user_ : url->user,
-                              .password = url->password.empty() ? *password : url->password,
+                              .login = std::move(login),
                               .timeout = std::chrono::seconds(timeout_s_)};
 }
 

@@ -15,7 +15,8 @@ class SourceFlags {
   // `required`: the command has no default for --from.
   void declare(Flags& flags, bool required);
   // Reads the files that the flags name. `default_from` is used if --from is missing.
-  Result<RedisSource::Options> options(const std::string& default_from = "");
+  Result<RedisSource::Options> options(const PrintWarning& warn,
+                                       const std::string& default_from = "");
 
  private:
   std::string from_;

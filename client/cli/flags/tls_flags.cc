@@ -1,6 +1,7 @@
 #include "client/cli/flags/tls_flags.h"
 
 #include <cstdlib>
+#include <filesystem>
 #include <utility>
 
 namespace raftkv::client {
@@ -50,12 +51,18 @@ void TlsFlags::complete_from(const LocalNode& node) {
   key_ = node.key;
 }
 
-Result<TlsOptions> TlsFlags::options() const {
+Result<TlsOptions> TlsFlags::options(PrintWarning warn) const {
   if (!on_ && !insecure_ && (cacert_ + cert_ + key_ + sni_).empty()) return TlsOptions{};
-  const std::string dashes = "--" + prefix_;
-  const auto files = RAFTKV_TRY(tls::Credentials::read(
-      {dashes + "cert", cert_}, {"--" + key_flag_, key_}, {dashes + "cacert", cacert_}));
-  auto context = RAFTKV_TRY(tls::Context::for_client(files));
+  const auto read = [*this] {
+    const std::string dashes = "--" + prefix_;
+    return tls::Credentials::read({dashes + "cert", cert_}, {"--" + key_flag_, key_},
+                                  {dashes + "cacert", cacert_});
+  };
+  // A pipe can be read only once, which is no cause for a warning.
+  for (const std::string& path : {cert_, key_, cacert_}) {
+    if (std::error_code ignored; std::filesystem::is_fifo(path, ignored)) warn = nullptr;
+  }
+  auto context = RAFTKV_TRY(follow_tls_files(read, std::move(warn)));
   return TlsOptions{.context = std::move(context), .server_name = sni_, .insecure = insecure_};
 }
 

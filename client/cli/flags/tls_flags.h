@@ -23,7 +23,8 @@ class TlsFlags {
   // Fills in what the flags and the environment leave unset from the settings of `node`.
   void complete_from(const LocalNode& node);
   // Reads the files. Each of the flags turns TLS on, so that a forgotten --tls sends no plain text.
-  [[nodiscard]] Result<TlsOptions> options() const;
+  // `warn` is told if the files become unusable later.
+  [[nodiscard]] Result<TlsOptions> options(PrintWarning warn = nullptr) const;
 
  private:
   const std::string prefix_;

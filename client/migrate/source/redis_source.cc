@@ -48,10 +48,7 @@ Result<RedisSource> RedisSource::open(Options options) {
                                        options.tls.context ? " and --from_cacert" : ""));
   }
   RedisSource source(options, *std::move(connection));
-  if (!options.password.empty() || !options.user.empty()) {
-    RAFTKV_TRY(options.user.empty() ? source.call({"AUTH", options.password})
-                                    : source.call({"AUTH", options.user, options.password}));
-  }
+  RAFTKV_TRY(source.log_in());
   RAFTKV_TRY(source.read_info());
   return source;
 }
@@ -60,6 +57,17 @@ Result<RedisSource> RedisSource::open_peer(Address address) const {
   Options there = options_;
   there.address = std::move(address);
   return open(std::move(there));
+}
+
+Result<> RedisSource::log_in() {
+  const Login& login = options_.login;
+  for (auto auth = login.command(); !auth.empty(); auth = login.command()) {
+    queue(auth);
+    const auto reply = RAFTKV_TRY(receive());
+    if (!reply.is_error()) break;
+    if (!login.renew(auth, reply.text)) return refusal("AUTH", reply.text);
+  }
+  return {};
 }
 
 Result<> RedisSource::read_info() {

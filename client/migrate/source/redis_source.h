@@ -22,8 +22,7 @@ class RedisSource {
   struct Options {
     Address address;
     TlsOptions tls{};
-    std::string user;                      // empty: the default user
-    std::string password;                  // empty: no login
+    Login login;
     std::chrono::milliseconds timeout{0};  // for each reply
   };
   struct Page {
@@ -76,6 +75,7 @@ class RedisSource {
 
   RedisSource(Options options, Connection connection);
 
+  Result<> log_in();
   Result<> read_info();
   void queue_dump(const std::string& key, bool asking);
   Result<std::vector<Reply>> receive_dump(bool asking);

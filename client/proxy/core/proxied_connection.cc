@@ -129,6 +129,7 @@ void ProxiedConnection::read_leader() {
 
 // A new client is told why the leader refuses it, such as for maxclients. Others keep trying.
 void ProxiedConnection::on_attach_error(std::string_view error) {
+  context_.attach_error = error.substr(1);
   if (first_number_ == 0 && in_doubt_ == 0 && error.starts_with("-ERR ")) {
     to_client.append(error);
     finished_ = true;

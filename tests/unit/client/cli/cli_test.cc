@@ -166,7 +166,7 @@ class CliPassword : public ::testing::Test {
   ~CliPassword() override {
     unsetenv("RAFTKV_PASSWORD");
     unsetenv("REDISCLI_AUTH");
-    Connection::use_password("");
+    Connection::use_login(Login());
   }
   CliRun get(std::vector<std::string> more = {}) {
     known_ = false;
