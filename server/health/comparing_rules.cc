@@ -413,6 +413,29 @@ void diagnose_open_files(const MemberStatuses& members, std::vector<Finding>& al
   }
 }
 
+// Names the member whose maxmemory keeps the others from using theirs. Learners and members that
+// are down count, too.
+void compare_memory_limits(const ClusterStatus& cluster, std::vector<Finding>& all) {
+  std::map<uint64_t, std::vector<uint64_t>> by_limit;
+  for (const MemberStatus& member : cluster.members) {
+    // A report without a time precedes the node's first measurement.
+    if (!member.report || member.report->wall_us == 0) continue;
+    const uint64_t limit = member.report->memory_max_bytes;
+    by_limit[limit == 0 ? UINT64_MAX : limit].push_back(member.id);
+  }
+  if (by_limit.empty()) return;
+  const auto& [lowest, ids] = *by_limit.begin();
+  const auto& [highest, others] = *by_limit.rbegin();
+  // The default follows the machine's memory, which varies slightly among machines of one type.
+  if (highest - lowest <= highest / 20) return;
+  all.push_back({Severity::kNote, Rule::kSettings, ids.size() == 1 ? ids[0] : 0,
+                 fmt::format("The maxmemory setting on {} limits the dataset to {} on all nodes, "
+                             "although {} would allow {}.",
+                             node_names(ids), human_bytes(lowest), node_names(others),
+                             highest == UINT64_MAX ? "any size" : human_bytes(highest)),
+                 "Set the same maxmemory on all nodes, including learners."});
+}
+
 // Warns if the dataset is near maxmemory. The smallest value of all members applies, because each
 // must store what the leader accepts.
 void diagnose_memory(const ClusterStatus& cluster, const MemberStatuses& members,
@@ -492,6 +515,11 @@ void compare_members(const ClusterStatus& cluster, std::vector<Finding>& all) {
   diagnose_links(cluster, members, all);
   diagnose_proxies(cluster, members, all);
   diagnose_memory(cluster, members, all);
+  // A finding about memory already names the member with the lowest limit, unless that one is down.
+  if (members.size() < cluster.members.size() ||
+      std::ranges::find(all, Rule::kMemory, &Finding::rule) == all.end()) {
+    compare_memory_limits(cluster, all);
+  }
   diagnose_access(members, all);
   diagnose_open_files(members, all);
   compare_clocks(members, all);

@@ -119,6 +119,15 @@ void ReplicaEnvironment::messages_lost(const std::string& from, size_t subscribe
                              from, plural(subscribers, "subscriber")));
 }
 
+void ReplicaEnvironment::memory_limit_changed(raft::NodeId member, uint64_t bytes) {
+  if (member == 0) {
+    LOG(INFO) << "this node's maxmemory is the effective limit again";
+    return;
+  }
+  LOG(WARNING) << "the effective maxmemory is " << human_bytes(bytes) << ", because node " << member
+               << " reports a lower limit than this node's; set the same maxmemory on all nodes";
+}
+
 void ReplicaEnvironment::command_timed_out(const ClientState& client) {
   events_.report(Severity::kWarning, "data",
                  fmt::format("A command from client {} exceeded --main_thread_busy_ms, and was "

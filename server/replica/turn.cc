@@ -40,7 +40,7 @@ void Replica::update_role() {
   // A deposed leader first learns which of its batches were committed.
   if (consensus_.leading() && !consensus_.is_leader()) process_ready();
   sync_role_with_core();
-  members_.broadcast_memory_limit();
+  members_.report_memory_limit();
 }
 
 // Runs the work that no new request triggers: a paused script, the leader's own writes, blocked
@@ -101,7 +101,7 @@ void Replica::throttle_writes() {
   replay_lag_.advance();
   // A series of ACL changes must not outrun the followers' acknowledgements.
   executor_.hold_writes(defragmenter_.holds_writes() || replay_lag_.holds_writes() ||
-                        access_.has_unannounced_change());
+                        memory_.waits_for_garbage() || access_.has_unannounced_change());
   executor_.end_turn();
 }
 
@@ -204,11 +204,11 @@ bool Replica::work_in_background() {
   constexpr size_t kFreeingSteps = 32;
   bool more = dataset_.advance_snapshot();
   more |= digests_.advance();
-  if (state_.databases().work_slice(kFreeingSteps)) {
-    more = true;
-  } else {
-    dataset_.on_garbage_freed();
-  }
+  const bool freeing = state_.databases().work_slice(kFreeingSteps);
+  more |= freeing;
+  if (!freeing) dataset_.on_garbage_freed();
+  memory_.set_freeing(freeing);
+  defragmenter_.set_unreachable_data(freeing || dataset_.awaits_snapshot());
   // While expiry lags, a pass would move keys that are about to go, and triple the time for that.
   if (data::is_due(state_.next_expiry(), state_.log_time_ms()) && !defragmenter_.holds_writes()) {
     defragmenter_.observe();

@@ -25,6 +25,8 @@ class ReplicaEvents {
   // Messages that were published on `from` ("node 2") did not arrive, and `subscribers` clients
   // were disconnected.
   virtual void messages_lost(const std::string& /*from*/, size_t /*subscribers*/) {}
+  // The lower `maxmemory` of `member` is now in force. If `member` is 0, this node's own is again.
+  virtual void memory_limit_changed(raft::NodeId /*member*/, uint64_t /*bytes*/) {}
   // The time ceiling has stopped this client's command.
   virtual void command_timed_out(const ClientState& /*client*/) {}
   // Reports the progress of --skip_command.

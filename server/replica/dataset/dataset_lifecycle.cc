@@ -83,7 +83,8 @@ bool DatasetLifecycle::advance_snapshot() {
       snapshots_.newest().index < expedited_index_ && now - last_write_us_ >= kIdleUs;
   const bool replaces_deleted_file = snapshots_.status().index != snapshots_.newest().index;
   snapshots_.set_urgent(snapshot_urgent_ || snapshot_rate_unlimited_ || awaited ||
-                        replaces_deleted_file || waits_for_snapshot());
+                        replaces_deleted_file || waits_for_snapshot() ||
+                        memory_.waits_for_garbage());
   return snapshots_.advance(consensus_, state_, consensus_.ports().now_wall_us());
 }
 

@@ -42,6 +42,10 @@ bool only_deletes_keys(const Item& item, const StateMachine& state) {
   });
 }
 
+bool has_expired_keys(const Item& item, const StateMachine& state) {
+  return data::is_due(state.next_expiry(), item.replay_inputs().time_ms());
+}
+
 // Deletion and expiry may push change streams far beyond their limits.
 size_t excess_of_change_streams(const StateMachine& state) {
   size_t bytes = 0;
@@ -59,9 +63,11 @@ void Evictions::make_room(Item& item, size_t used_before) {
   if (!memory_.exhausted() || memory_.used() <= used_before) return;
   const size_t most = memory_.max_used_after(item.memory_class());
   size_t evicted = 0;
-  if (memory_.used() - used_before <= most && evictor_.has_candidates()) {
-    const size_t target = std::max<size_t>(memory_.limits().smallest(), used_before);
-    evicted = evict(item, target, SIZE_MAX, keys_in_records(item.records()));
+  if (memory_.used() - used_before <= most) {
+    size_t target = std::max<size_t>(memory_.limits().smallest(), used_before);
+    target += expire(item, target, SIZE_MAX);
+    if (evictor_.has_candidates())
+      evicted = evict(item, target, SIZE_MAX, keys_in_records(item.records()));
   }
   if (memory_.used() <= std::max(most, used_before)) return;
   // Consumers need memory for their pending lists, or they could not relieve a change stream.
@@ -84,7 +90,20 @@ void Evictions::limit_import(Item& item, size_t used_before) {
 }
 
 void Evictions::evict_excess(Item& item) {
+  expire(item, memory_.limits().smallest(), kExcessKeysAtOnce);
+  if (item.wrote() && has_expired_keys(item, state_)) return;  // the next turn continues
   evict(item, memory_.limits().smallest(), kExcessKeysAtOnce, {});
+}
+
+size_t Evictions::expire(Item& item, size_t target, size_t steps_max) {
+  size_t event_bytes = 0;
+  for (size_t steps = 0; steps < steps_max && memory_.used() > target + event_bytes; ++steps) {
+    // The log entry must keep room for evictions.
+    if (item.records().size() >= options_.command_bytes_max / 2) break;
+    if (!has_expired_keys(item, state_) || item.expire(1) == 0) break;
+    event_bytes += item.append_change_events();
+  }
+  return event_bytes;
 }
 
 size_t Evictions::evict(Item& item, size_t target, size_t keys_max,

@@ -32,6 +32,9 @@ class Evictions {
   void evict_excess(Item& item);
 
  private:
+  // Deletes up to `steps_max` expired keys and fields, until at most `target` bytes are used. They
+  // count against the limit, but must not displace live keys. Returns the bytes of their events.
+  size_t expire(Item& item, size_t target, size_t steps_max);
   // Evicts up to `keys_max` keys, but none of `spared`, until at most `target` bytes are used.
   // Returns how many it has evicted.
   size_t evict(Item& item, size_t target, size_t keys_max, std::span<const DatabaseKey> spared);

@@ -84,9 +84,11 @@ void Members::broadcast(const std::string& message) {
   }
 }
 
-void Members::broadcast_memory_limit() {
+void Members::report_memory_limit() {
   const auto message = limits_.take_due_message(consensus_.monotonic_us(), consensus_.leader());
   if (message) broadcast(*message);
+  if (const auto reduction = limits_.take_changed_reduction())
+    consensus_.events().memory_limit_changed(reduction->member, reduction->bytes);
 }
 
 std::expected<raft::Index, raft::ChangeError> Members::change(const raft::MemberChange& change) {

@@ -32,8 +32,8 @@ class Members {
   void sync_with_core();
   // Sends a side message to all other members.
   void broadcast(const std::string& message);
-  // Broadcasts this node's `maxmemory`, if that is due.
-  void broadcast_memory_limit();
+  // Broadcasts this node's `maxmemory` if that is due, and logs a change of the limit in force.
+  void report_memory_limit();
 
   // These are for the leader. change() returns the index of the change's first entry.
   std::expected<raft::Index, raft::ChangeError> change(const raft::MemberChange& change);

@@ -30,12 +30,20 @@ void Defragmenter::observe() {
   owed_bytes_ = std::min(data, owed_bytes_ + static_cast<size_t>(newly_freed) * (data / most + 1));
 }
 
+void Defragmenter::set_unreachable_data(bool exists) {
+  if (std::exchange(has_unreachable_data_, exists) == exists || exists) return;
+  // The holes of that data are now gone or movable, so the last pass says nothing about the rest.
+  unmovable_bytes_ = 0;
+  measure();
+}
+
 void Defragmenter::measure() {
   fragmented_bytes_ = ports_.measure_fragmented_bytes();
   unmovable_bytes_ = std::min(unmovable_bytes_, fragmented_bytes_);
-  memory_.set_fragmentation(fragmented_bytes_, unmovable_bytes_);
+  memory_.set_fragmentation(fragmented_bytes_);
   // So many are probably those of a client. A shortage evicts the largest ones.
-  if (unmovable_bytes_ / 2 > memory_.fragmented_max()) heap_reserve::report_shortage();
+  if (!has_unreachable_data_ && unmovable_bytes_ / 2 > memory_.fragmented_max())
+    heap_reserve::report_shortage();
   if (fragmented_bytes_ <= memory_.fragmented_max()) owed_bytes_ = 0;
   const size_t gain = fragmented_bytes_ - unmovable_bytes_;
   running_ |= gain > std::max(kGainBytesMin, databases_.live_memory() / 8);

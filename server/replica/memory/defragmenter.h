@@ -26,6 +26,9 @@ class Defragmenter {
 
   // Call this when values may have been freed. Cheap unless a megabyte was.
   void observe();
+  // A pass cannot reach garbage that is being freed, or a snapshot that is being loaded. While
+  // there is such data, the holes that a pass leaves are not blamed on clients.
+  void set_unreachable_data(bool exists);
   // Does a slice of the pass. True if there is more to do at once.
   bool advance(raft::MonotonicUs now);
   bool running() const { return running_; }
@@ -46,6 +49,7 @@ class Defragmenter {
   raft::MonotonicUs measured_us_ = 0;
   size_t fragmented_bytes_ = 0;
   size_t unmovable_bytes_ = 0;  // of these, what the last pass could not get back
+  bool has_unreachable_data_ = false;
   bool running_ = false;
   size_t owed_bytes_ = 0;  // of the dataset, to be visited before the next write
   uint64_t moved_bytes_ = 0;

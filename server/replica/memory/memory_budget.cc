@@ -74,14 +74,19 @@ size_t MemoryBudget::total_charged_bytes() const {
   return data + old + *reply_bytes_ + excess_fragmented_bytes_;
 }
 
-// Follows this node's own setting, because set_fragmentation() may lower the limit in force.
+// Follows this node's own setting, because the holes take only this node's memory.
 size_t MemoryBudget::fragmented_max() const {
   return limits_.own() == 0 ? SIZE_MAX : std::max<size_t>(limits_.own() / 8, kFragmentedMaxMin);
 }
 
-void MemoryBudget::set_fragmentation(size_t bytes, size_t unmovable) {
+void MemoryBudget::set_fragmentation(size_t bytes) {
   excess_fragmented_bytes_ = bytes_over(bytes, fragmented_max());
-  limits_.set_unusable(bytes_over(unmovable, fragmented_max()));
+}
+
+bool MemoryBudget::waits_for_garbage() const {
+  // Flushed keys are freed only after a running snapshot or digest has scanned them.
+  const bool has_flushed_keys = state_.databases().memory_used() > state_.databases().live_memory();
+  return (freeing_ || has_flushed_keys) && allowance() < kHeadroomMin / 2;
 }
 
 size_t MemoryBudget::allowance() const {

@@ -74,9 +74,13 @@ class MemoryBudget {
   size_t retained_max() const { return limits_.smallest() == 0 ? SIZE_MAX : headroom() / 4; }
   // The bytes of holes in the heap (defragmenter.h) that the rest of the memory has room for.
   size_t fragmented_max() const;
-  // Holes above fragmented_max() count against the ceiling. Those that are `unmovable`, too, lower
-  // this node's limit for the data.
-  void set_fragmentation(size_t bytes, size_t unmovable);
+  // Holes above fragmented_max() count against the ceiling.
+  void set_fragmentation(size_t bytes);
+  // Whether garbage is being freed in the background.
+  void set_freeing(bool freeing) { freeing_ = freeing; }
+  // True if writes should wait until garbage is freed, so that they don't hit the ceiling only
+  // because of deleted data and the holes in its slabs.
+  bool waits_for_garbage() const;
   // True if large unsent replies take so much that commands may get OOM because of them.
   bool replies_over_budget() const { return *reply_bytes_ > retained_max(); }
   // If the reply is large, counts its memory until the last byte is sent or dropped. Small replies
@@ -102,6 +106,7 @@ class MemoryBudget {
   const ReplicaPorts& ports_;
   MemoryLimits limits_;
   size_t excess_fragmented_bytes_ = 0;
+  bool freeing_ = false;
   // Shared, because a connection may keep a reply for longer than the replica exists.
   const std::shared_ptr<size_t> reply_bytes_ = std::make_shared<size_t>(0);
 };

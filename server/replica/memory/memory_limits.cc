@@ -21,14 +21,6 @@ void MemoryLimits::set_own(uint64_t bytes) {
   find_smallest();
 }
 
-void MemoryLimits::set_unusable(uint64_t bytes) {
-  constexpr uint64_t kStep = uint64_t{1} << 20;  // smaller changes are not worth a message
-  bytes -= bytes % kStep;
-  if (std::exchange(unusable_, bytes) == bytes) return;
-  changed_ = true;
-  find_smallest();
-}
-
 void MemoryLimits::learn(raft::NodeId member, uint64_t bytes) {
   others_[member] = bytes;
   find_smallest();
@@ -42,10 +34,20 @@ void MemoryLimits::follow(const raft::Membership& membership) {
 }
 
 void MemoryLimits::find_smallest() {
-  smallest_ = announced();
+  smallest_ = own_;
   for (const auto& [member, bytes] : others_) {
     if (bytes != 0 && (smallest_ == 0 || bytes < smallest_)) smallest_ = bytes;
   }
+}
+
+std::optional<MemoryLimits::Reduction> MemoryLimits::take_changed_reduction() {
+  Reduction current;
+  if (smallest_ != own_) {
+    const auto is_smallest = [this](const auto& other) { return other.second == smallest_; };
+    current = {.member = std::ranges::find_if(others_, is_smallest)->first, .bytes = smallest_};
+  }
+  if (std::exchange(reported_, current) == current) return std::nullopt;
+  return current;
 }
 
 std::optional<std::string> MemoryLimits::take_due_message(raft::MonotonicUs now,
@@ -56,7 +58,7 @@ std::optional<std::string> MemoryLimits::take_due_message(raft::MonotonicUs now,
   resend_at_us_ = now + kLimitResendUs;
   std::string message;
   put_byte(message, kLimitMessageType);
-  put_varint(message, announced());
+  put_varint(message, own_);
   return message;
 }
 

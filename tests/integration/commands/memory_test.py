@@ -56,6 +56,7 @@ class Memory(unittest.TestCase):
             self.assertEqual(small.call("CONFIG", "SET", "maxmemory", "50mb"), "OK")
             self.assertEqual(small.call("CONFIG", "GET", "maxmemory"), [b"maxmemory", str(50 * MIB).encode()])
             until(lambda: leader.info("memory")["maxmemory_of_members"] == str(50 * MIB), 10, "the leader knows")
+            until(lambda: f"maxmemory is 50.00M, because node {small.id} " in leader.log_tail(), 10, "the leader logs it")
             self.assertEqual(leader.info("memory")["maxmemory_human"], "1.00G")
             self.assertIn(OUT_OF_MEMORY, str(leader.call("SETRANGE", "k", 70_000_000, "x")))
             self.assertEqual(small.call("CONFIG", "SET", "maxmemory", "0"), "OK")

@@ -567,6 +567,23 @@ TEST_F(FindingsOfThree, MemoryIsJudgedByTheMemberThatHasLeast) {
   EXPECT_THAT(findings(cluster), SizeIs(1)) << "a cache is meant to be full";
 }
 
+TEST_F(FindingsOfThree, TheMemberThatLowersMaxmemoryIsNamedEvenIfItIsALearnerThatIsDown) {
+  for (uint64_t id = 1; id <= 3; ++id) {
+    told(id).wall_us = 1;
+    told(id).memory_max_bytes = 1000;
+  }
+  told(3).memory_max_bytes = 990;
+  EXPECT_THAT(findings(cluster), SizeIs(1));
+  told(3).memory_max_bytes = 500;
+  const std::string what = only().what;
+  EXPECT_EQ(what,
+            "The maxmemory setting on n3 limits the dataset to 500B on all nodes, although n1 and "
+            "n2 would allow 1000B.");
+  cluster.members[2].role = MemberRole::kLearner;
+  cluster.members[2].answers = false;
+  EXPECT_THAT(findings(cluster), testing::Contains(testing::Field(&Finding::what, what)));
+}
+
 TEST_F(FindingsOfThree, ARefusedWriteIsAnErrorOnlyIfSmallWritesAreRefusedToo) {
   told(1).memory_bytes = 500;
   told(1).memory_max_bytes = 1000;

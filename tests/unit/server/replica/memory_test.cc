@@ -586,6 +586,18 @@ TEST(MemoryLimits, TheSmallestOfAllMembersCounts) {
   EXPECT_EQ(limits.smallest(), 100u);
 }
 
+TEST(MemoryLimits, EachReductionAndItsEndAreReportedOnce) {
+  MemoryLimits limits(500);
+  limits.learn(2, 500);
+  EXPECT_FALSE(limits.take_changed_reduction());
+  limits.learn(3, 300);
+  EXPECT_EQ(limits.take_changed_reduction(), (MemoryLimits::Reduction{.member = 3, .bytes = 300}));
+  limits.learn(3, 300);
+  EXPECT_FALSE(limits.take_changed_reduction());
+  limits.follow(members({1, 2}));
+  EXPECT_EQ(limits.take_changed_reduction(), MemoryLimits::Reduction{});
+}
+
 TEST(MemoryLimits, AreReportedAtOnceAndAgain) {
   MemoryLimits limits(500);
   const auto note = limits.take_due_message(1000, 1);

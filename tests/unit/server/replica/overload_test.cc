@@ -6,7 +6,6 @@
 #include <string>
 #include <vector>
 
-#include "base/heap_reserve.h"
 #include "server/replica/format/side_message.h"
 #include "tests/support/cpu_time.h"
 #include "tests/support/one_node.h"
@@ -171,19 +170,6 @@ TEST_F(Overload, DeletesThatLeaveManyHolesPayForTheDefragmentation) {
   EXPECT_FALSE(replica_.executor().may_write());
   node_.settle();
   EXPECT_TRUE(replica_.executor().may_write());
-}
-
-TEST_F(Overload, HolesThatNoPassGetsBackLowerTheLimit) {
-  replica_.memory().limits().set_own(200 * kMiB);
-  fill(1, 2 * kMiB);
-  node_.fragmented_bytes = 65 * kMiB;
-  client_.call("DEL k0");
-  EXPECT_FALSE(replica_.defragmenter().running());
-  EXPECT_EQ(replica_.memory().limits().smallest(), 160 * kMiB);
-  EXPECT_TRUE(heap_reserve::take_shortage());
-  node_.fragmented_bytes = 0;
-  for (int i = 0; i < 6; ++i, node_.settle()) node_.pass_ms(100);
-  EXPECT_EQ(replica_.memory().limits().smallest(), 200 * kMiB);
 }
 
 TEST_F(Overload, TheOldDataAreFreedBeforeAnInstalledSnapshotIsLoaded) {
