@@ -15,6 +15,10 @@ case "${1:-}" in
   s3) packages=(seaweedfs=4.18) ;;
   *) packages=(redis-server=8.8 valkey-server=9.1) ;;
 esac
+# Tests that run in parallel may call this script at the same time.
+mkdir -p "$(build_dir)"
+exec 9>"$(build_dir)/newer_servers.lock"
+flock 9
 for package in "${packages[@]}"; do
   home="$(build_dir)/newer_servers/${package%%[-=]*}"
   [[ ! -d "$home/bin" ]] || continue

@@ -1,6 +1,5 @@
 """Unmodified Node.js packages from npm, in the versions of a lock file."""
 
-import fcntl
 import glob
 import os
 import pathlib
@@ -8,8 +7,14 @@ import shutil
 import subprocess
 
 from tests.harness.cluster import BUILD_DIR, patience
+from tests.harness.downloads import installing
 
 NODE_SOURCES = os.path.join(os.path.dirname(os.path.abspath(__file__)), "node")
+
+
+def copy_atomically(path, folder):
+    """Another worker may be running the previous copy."""
+    os.replace(shutil.copy(path, os.path.join(folder, f".copy-{os.getpid()}")), os.path.join(folder, os.path.basename(path)))
 
 
 def install_node_clients():
@@ -21,7 +26,7 @@ def install_newest_node_clients():
     """The same with the newest releases, and with valkey-glide."""
     home = install_node_packages(NODE_SOURCES + "_newest", "node_newest")
     for script in glob.glob(os.path.join(NODE_SOURCES, "*.js")):
-        shutil.copy(script, home)
+        copy_atomically(script, home)
     return home
 
 
@@ -30,12 +35,10 @@ def install_node_packages(sources, name, seconds=240):
     new folder. It is in the build folder, so that the source tree stays clean and a second run can use it again."""
     home = os.path.join(BUILD_DIR, "integration", name)
     os.makedirs(home, exist_ok=True)
-    # Tests that run side by side share the folder, and npm begins by emptying node_modules.
-    with open(home + ".lock", "w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
+    with installing(home):
         for file_name in os.listdir(sources):
             if file_name != "node_modules":
-                shutil.copy(os.path.join(sources, file_name), home)
+                copy_atomically(os.path.join(sources, file_name), home)
         with open(os.path.join(sources, "package-lock.json")) as file:
             wanted = file.read()
         stamp = os.path.join(home, "node_modules", ".installed")

@@ -13,6 +13,7 @@ from pathlib import Path
 import yaml
 
 from tests.harness.cluster import BUILD_DIR, ROOT
+from tests.harness.downloads import install_from_conda_forge
 from tests.harness.pages import blocks_of
 
 CHART = Path(ROOT, "packaging/helm/raftkv")
@@ -22,11 +23,8 @@ EVERYTHING = {"tls.mode": "require", "tls.clientCertificates": "yes", "backup.en
 
 
 def setUpModule():
-    if not os.path.exists(HELM):
-        if not shutil.which("micromamba"):
-            raise unittest.SkipTest("micromamba is needed to install Helm")
-        channel = ["--override-channels", "--channel=conda-forge"]
-        subprocess.run(["micromamba", "create", "--yes", "--quiet", f"--prefix={BUILD_DIR}/helm", *channel, "kubernetes-helm"], check=True)
+    if HELM.startswith(f"{BUILD_DIR}/helm/"):
+        install_from_conda_forge(f"{BUILD_DIR}/helm", "helm", "kubernetes-helm")
 
 
 def in_hours(hours):
