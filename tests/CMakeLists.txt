@@ -69,7 +69,8 @@ foreach(program formats_test net_test)
     target_compile_definitions(${program} PRIVATE RAFTKV_FIXTURES="${CMAKE_CURRENT_SOURCE_DIR}/fixtures")
   endif()
 endforeach()
-raftkv_test(log_store QUICK LINK raftkv_memory_stores LONG RocksSteps.ACrash* TornWrites.AnySet*)
+raftkv_test(log_store QUICK LINK raftkv_memory_stores
+  CI DamagedRocks.* Salvage.* RocksSteps.AKill* LONG RocksSteps.ACrash* TornWrites.AnySet*)
 raftkv_test(crash_points LINK raftkv_server raftkv_memory_stores LONG Steps/Log*/IoError Steps/*/NoSpace)
 
 # The simulator: a test with fixed and daily seeds, and a tool that runs any number of seeds.
@@ -93,6 +94,7 @@ target_link_libraries(raftkv_sim_shards PUBLIC raftkv_sim raftkv_mover)
 raftkv_use_profile(raftkv_sim_shards plain)
 raftkv_unite(raftkv_sim_shards 15)
 raftkv_test(sim/test QUICK PROGRAM sim_test LINK raftkv_next_release raftkv_sim_shards
+  CI ClusterSim.AQuorumServes* NamedSim.UnderFaults* ShardSim.SlotsMove* ChangeSim.EachChange*
   LONG ClusterSim.NothingIsLost* ClusterSim.TodaysSeeds* ShardSim.Many* ChangeSim.Many*)
 raftkv_module(sim_proxy DIRS sim/proxy LINK raftkv_sim raftkv_proxy_core)
 add_executable(raftkv-sim sim/tool/sim_main.cc)

@@ -302,7 +302,7 @@ class PasswordOfOneNode(unittest.TestCase):
             def first_words():
                 try:
                     with single(guarded) as client:
-                        return client.read()
+                        return str(client.read())
                 except (OSError, ConnectionLost):
                     return None
 
