@@ -126,15 +126,19 @@ Task<Result<Connection>> Connection::open(IoLoop& loop, Address address, Deadlin
     if (!done && failure != nullptr) *failure = connection.failure();
     if (!done) co_return std::unexpected("TLS: " + done.error().text);
   }
-  for (auto auth = login.command(); !auth.empty() && !connection.refusal_; auth = login.command()) {
+  for (auto auth = login.command(); !auth.empty();) {
     // No command is sent before the reply. After a failed login it would run as another user: as
     // `default`, or as the user that the certificate names.
     connection.append(auth);
     auto reply = co_await connection.receive(loop, deadline);
     if (!reply && failure != nullptr) *failure = connection.failure();
     if (!reply) co_return std::unexpected(std::move(reply).error());
-    if (is_logged_in(*reply)) break;
-    if (!login.renew(auth, reply->text)) connection.refusal_ = *std::move(reply);
+    if (is_logged_in(*reply)) {
+      login.confirm(auth);
+      break;
+    }
+    auth = login.alternative(auth, reply->text);
+    if (auth.empty()) connection.refusal_ = *std::move(reply);
   }
   co_return connection;
 }

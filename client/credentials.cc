@@ -57,16 +57,21 @@ std::vector<std::string> Login::command() const {
   return {"AUTH", password_->text};
 }
 
-bool Login::renew(const std::vector<std::string>& sent, std::string_view error) const {
+std::vector<std::string> Login::alternative(std::vector<std::string> sent,
+                                            std::string_view error) const {
   // Reading a pipe or a terminal again could block forever.
   struct stat file{};
   if (!error.starts_with("WRONGPASS ") || stat(file_.c_str(), &file) != 0 || !S_ISREG(file.st_mode))
-    return false;
-  if (auto password = read_password(file_)) {
-    const std::lock_guard lock(password_->mutex);
-    password_->text = *std::move(password);
-  }
-  return command() != sent;
+    return {};
+  auto password = read_password(file_);
+  if (!password || *password == sent.back()) return {};
+  sent.back() = *std::move(password);
+  return sent;
+}
+
+void Login::confirm(const std::vector<std::string>& sent) const {
+  const std::lock_guard lock(password_->mutex);
+  password_->text = sent.back();
 }
 
 Result<CurrentTlsContext> follow_tls_files(std::function<Result<tls::Credentials>()> read,

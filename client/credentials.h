@@ -26,8 +26,11 @@ class Login {
 
   // The words of AUTH; none if there is neither a user nor a password.
   std::vector<std::string> command() const;
-  // Call this when `sent` has failed with `error`. True if command() now has another password.
-  bool renew(const std::vector<std::string>& sent, std::string_view error) const;
+  // What to try after `sent` has failed with `error`; none unless the file has another password.
+  std::vector<std::string> alternative(std::vector<std::string> sent, std::string_view error) const;
+  // Makes command() return `sent`, which a server has accepted. A rejection alone changes nothing,
+  // because it may come from an outdated node.
+  void confirm(const std::vector<std::string>& sent) const;
 
  private:
   struct Password;

@@ -10,12 +10,11 @@ std::string encode_login(const std::vector<std::string>& words) {
   return views.empty() ? "" : resp::sidecar::encode_request(views);
 }
 
-bool Environment::renew_login(const std::vector<std::string>& sent, std::string_view error) {
-  if (!plan.login.renew(sent, error)) return false;
-  const std::string login = encode_login(plan.login.command());
+void Environment::confirm_login(const std::vector<std::string>& sent) {
+  plan.login.confirm(sent);
+  const std::string login = encode_login(sent);
   if (std::exchange(context.login, login) != login)
     plan.log("switching to the new password in the password file");
-  return true;
 }
 
 void Environment::read_clock() {
@@ -36,14 +35,14 @@ void NodeChannel::ask(const Target& target, std::string_view request, OnReply on
   asked_at_ms_ = environment_.context.now_ms;
   if (!connected()) {
     socket_ = target.connect(environment_, [this] { on_ready(); });
-    log_in();
+    log_in(environment_.plan.login.command());
   }
   request_ = request;
   flush();
 }
 
-void NodeChannel::log_in() {
-  login_ = environment_.plan.login.command();
+void NodeChannel::log_in(std::vector<std::string> words) {
+  login_ = std::move(words);
   output_.append(encode_login(login_));
 }
 
@@ -58,10 +57,10 @@ void NodeChannel::on_ready() {
     const std::vector<std::string> login = std::exchange(login_, {});
     if (type != '-') {
       if (login.empty()) return finish(line);
-    } else if (!login.empty() && environment_.renew_login(login, line)) {
-      log_in();
+      environment_.confirm_login(login);
     } else {
-      return finish(make_error(ErrorCode::kErrorReply, std::move(line)));
+      if (!login.empty()) log_in(environment_.plan.login.alternative(login, line));
+      if (login_.empty()) return finish(make_error(ErrorCode::kErrorReply, std::move(line)));
     }
   }
   if (input_.size() > kLineBytesMax) return finish(std::unexpected("the reply is too long"));

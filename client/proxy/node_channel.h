@@ -19,8 +19,8 @@ struct Environment {
 
   // Updates context.now_ms. That clock includes the time for which the machine was suspended.
   void read_clock();
-  // As Login::renew(), and updates context.login.
-  bool renew_login(const std::vector<std::string>& sent, std::string_view error);
+  // As Login::confirm(), and updates context.login.
+  void confirm_login(const std::vector<std::string>& sent);
 };
 
 // A node, and the endpoint at which it is reached.
@@ -53,7 +53,7 @@ class NodeChannel {
   uint64_t elapsed_ms() const { return environment_.context.now_ms - asked_at_ms_; }
 
  private:
-  void log_in();
+  void log_in(std::vector<std::string> words);
   void on_ready();
   void flush();
   void finish(const Result<std::string>& reply);

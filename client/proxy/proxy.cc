@@ -68,9 +68,6 @@ class Proxy {
 
   void tick() {
     environment_.read_clock();
-    if (const std::string error = std::exchange(environment_.context.attach_error, {});
-        !error.empty())
-      environment_.renew_login(environment_.plan.login.command(), error);
     finder_.tick();
     keeper_.tick(finder_.leader());
     if (stop_requested != 0) return shut_down();

@@ -61,11 +61,15 @@ Result<RedisSource> RedisSource::open_peer(Address address) const {
 
 Result<> RedisSource::log_in() {
   const Login& login = options_.login;
-  for (auto auth = login.command(); !auth.empty(); auth = login.command()) {
+  for (auto auth = login.command(); !auth.empty();) {
     queue(auth);
     const auto reply = RAFTKV_TRY(receive());
-    if (!reply.is_error()) break;
-    if (!login.renew(auth, reply.text)) return refusal("AUTH", reply.text);
+    if (!reply.is_error()) {
+      login.confirm(auth);
+      break;
+    }
+    auth = login.alternative(auth, reply.text);
+    if (auth.empty()) return refusal("AUTH", reply.text);
   }
   return {};
 }

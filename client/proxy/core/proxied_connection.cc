@@ -14,10 +14,10 @@ namespace {
 
 constexpr size_t kPipelineBytesMax = size_t{1} << 20;
 constexpr size_t kShortPipelineBytesMax = size_t{32} << 10;
-// The sockets' own buffers keep a fast reader busy, so more would only cost memory.
-constexpr size_t kUnreadReplyBytesMax = size_t{64} << 10;
-// Errors may be much longer than their requests, and a pipeline should fail as a whole.
-constexpr size_t kUnreadErrorBytesMax = size_t{16} << 20;
+// A reply that the proxy has not read keeps its receipt in the leader's table, which all clients
+// share. So slow readers are throttled early only if memory is short.
+constexpr size_t kUnreadReplyBytesMax = size_t{16} << 20;
+constexpr size_t kShortUnreadReplyBytesMax = size_t{64} << 10;
 constexpr uint64_t kRetryDelayMinMs = 10;
 constexpr uint64_t kRetryDelayMaxMs = 1000;
 // How long a pop may be delayed, as by CLIENT PAUSE, after its client has stopped sending.
@@ -129,7 +129,6 @@ void ProxiedConnection::read_leader() {
 
 // A new client is told why the leader refuses it, such as for maxclients. Others keep trying.
 void ProxiedConnection::on_attach_error(std::string_view error) {
-  context_.attach_error = error.substr(1);
   if (first_number_ == 0 && in_doubt_ == 0 && error.starts_with("-ERR ")) {
     to_client.append(error);
     finished_ = true;
@@ -289,9 +288,7 @@ void ProxiedConnection::fail_requests(size_t count) {
   // A client may or may not continue a transaction, and CLIENT CACHING applies to one command only.
   bool ambiguous = has(sidecar::kInMulti) || has(sidecar::kCaching) || has(sidecar::kPinned);
   for (size_t failed = 0; (failed < count || ambiguous) && !requests_.empty(); ++failed) {
-    const bool full =
-        context_.memory_is_short ? is_backlogged() : to_client.size() >= kUnreadErrorBytesMax;
-    if (in_doubt_ == 0 && full) break;
+    if (in_doubt_ == 0 && is_backlogged()) break;
     ++(in_doubt_ != 0 ? context_.counters.unknown : context_.counters.refused);
     to_client.append(in_doubt_ != 0 ? kUnknownReply : kNotSentReply);
     ambiguous |= changes_connection_state(requests_.front());
@@ -349,7 +346,8 @@ void ProxiedConnection::abort() {
 // --- resources -----------------------------------------------------------------------------------
 
 bool ProxiedConnection::is_backlogged() const {
-  return to_client.size() >= kUnreadReplyBytesMax;
+  const bool strict = context_.memory_is_short || lacks_login();
+  return to_client.size() >= (strict ? kShortUnreadReplyBytesMax : kUnreadReplyBytesMax);
 }
 
 size_t ProxiedConnection::pipeline_bytes_max() const {
@@ -363,8 +361,9 @@ bool ProxiedConnection::reads_client() const {
                           !reads_leader() || blocked_since_ms_);
 }
 
+// If a client sends without reading, one of its two buffers must grow. It is the smaller one.
 bool ProxiedConnection::reads_leader() const {
-  return !is_backlogged() || link_ == Link::kAttaching;
+  return !is_backlogged() || to_client.size() < from_client.size() || link_ == Link::kAttaching;
 }
 
 size_t ProxiedConnection::memory() const {

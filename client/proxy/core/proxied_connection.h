@@ -43,7 +43,6 @@ struct ProxyContext {
   uint64_t now_ms = 0;           // monotonic
   uint64_t link_lost_at_ms = 0;  // a hint that the leader may have changed
   bool attach_failed = false;    // a hint that the leader may refuse new links
-  std::string attach_error{};    // the last error reply to a new link, until the owner takes it
   bool memory_is_short = false;  // connections should buffer as little as they can
   Route route{};
   Counters counters{};

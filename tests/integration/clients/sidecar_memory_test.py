@@ -42,6 +42,27 @@ class Throttling(unittest.TestCase):
             self.assertEqual([each.count(None) for each in replies], [300] * len(self.clients))
 
 
+class UnreadReplies(unittest.TestCase):
+    def setUp(self):
+        self.cluster = self.enterContext(Cluster(1, ["--maxmemory=256mb"]))
+        self.cluster.call("SETRANGE", "big", 6_999_999, "x")
+
+    def test_a_pipeline_above_the_limit_may_be_sent_before_a_reply_is_read(self):
+        with Sidecar(self.cluster, "--max_memory", "64MiB") as proxy, proxy.connect() as client:
+            client.send("GET", "big")
+            for _ in range(8000):
+                client.send("SET", "missing", b"v" * 10_000, "XX")
+            self.assertEqual(len(client.read()), 7_000_000)
+            self.assertEqual({client.read() for _ in range(8000)}, {None})
+
+    def test_their_receipts_do_not_hold_up_the_writes_of_other_clients(self):
+        proxy = self.enterContext(Sidecar(self.cluster))
+        for seconds in (10_000, 20_000, 30_000):
+            self.enterContext(proxy.connect()).send_raw(encode("GET", "big") + encode("GETEX", "big", "EX", seconds))
+            until(lambda: self.cluster.call("TTL", "big") > seconds - 5000, 20, "the write is executed")
+        self.assertEqual(len(self.enterContext(proxy.connect()).call("GETEX", "big", "PERSIST")), 7_000_000)
+
+
 class TlsLinks(unittest.TestCase):
     def test_a_client_whose_link_would_not_fit_is_refused(self):
         authority = Authority(self.enterContext(tempfile.TemporaryDirectory()))

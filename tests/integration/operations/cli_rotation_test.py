@@ -38,7 +38,7 @@ class Rotation(unittest.TestCase):
         client = self.enterContext(proxy.connect())
 
         def all_work(key):
-            until(lambda: client.call("INCR", key) and key in running["changes"].output(), 30, "the change is printed", pause=0.2)
+            until(lambda: isinstance(client.call("INCR", key), int) and key in running["changes"].output(), 30, "the change is printed", pause=0.2)
             cluster.call("ACL", "SETUSER", key)
             until(lambda: key in running["events"].output(), 30, "the event is printed")
             for name in ("backup", "status"):
@@ -86,6 +86,18 @@ class Rotation(unittest.TestCase):
         until(lambda: "new connections" in proxy.get("/readyz")[1], 30, "the proxy is not ready", pause=0.2)
         self.password.write_text("new\n")
         until(lambda: proxy.get("/readyz")[0] == 200, 30, "the proxy is ready again", pause=0.2)
+
+    def test_a_rejection_by_another_server_does_not_discard_a_working_password(self):
+        cluster, other = (self.enterContext(Cluster(1)) for _ in range(2))
+        self.login(other, "proxy")
+        other.nodes[0].pause()  # so that the proxy follows the first cluster
+        proxy = self.enterContext(Sidecar(cluster, *self.login(cluster, "proxy"), nodes=f"{cluster.node_list},{other.node_list}"))
+        other.nodes[0].resume()
+        self.password.write_text("not valid yet\n")
+        self.assertEqual(other.call("ACL", "DELUSER", "proxy"), 1)
+        until(lambda: int(other.nodes[0].info("stats")["acl_access_denied_auth"]) >= 2, 30, "both passwords are rejected")
+        self.assertNotIn("new password", proxy.output())
+        self.assertEqual(self.enterContext(proxy.connect()).call("PING"), "PONG")
 
     def test_a_pipe_is_read_only_once(self):
         cluster = self.enterContext(Cluster(1, ONE_LEADER))

@@ -326,6 +326,7 @@ TEST_F(Sidecar, OnlyADelayedPopIsAbandonedWhenItsClientStopsSending) {
 }
 
 TEST_F(Sidecar, AHalfClosedClientMayReadSlowly) {
+  context.memory_is_short = true;
   call("SET k " + std::string(50'000, 'v'));
   connection->from_client.append("GET k\nGET k\n");
   step();
