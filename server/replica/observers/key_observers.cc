@@ -40,7 +40,12 @@ void KeyObservers::notify_change(const DatabaseKeyView& key, EventClass event_cl
   // would miss XGROUP CREATE ... MKSTREAM, whose event breaks no WATCH.
   if (event_class == EventClass::kNew) return watches_.changed(key);
   key_waits_.mark_ready(key);
-  if (tracking_.active()) tracking_.changed(key.key, author_);
+  if (tracking_.active()) {
+    // A write may delete other keys to make room. Its client must learn of that despite NOLOOP.
+    const bool by_server = event_class == EventClass::kExpired ||
+                           event_class == EventClass::kEvicted || event == "hexpired";
+    tracking_.changed(key.key, by_server ? 0 : author_);
+  }
   if (event_class == EventClass::kExpired) {
     watches_.expired(key);
   } else if (changes_value(event)) {

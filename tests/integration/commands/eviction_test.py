@@ -90,3 +90,18 @@ class Paused(ClusterTestCase):
             self.assertEqual(node.call("DBSIZE"), 25)
             node.call("CLIENT", "UNPAUSE")
             self.assertEqual(writer.read(), "OK")
+
+
+class Tracking(unittest.TestCase):
+    def test_noloop_does_not_hide_a_key_that_was_deleted_to_make_room(self):
+        for policy, ttl_ms in (("noeviction", 2000), ("volatile-lru", 3_600_000)):
+            flags = ["--maxmemory=2mb", "--enable_debug_command=yes"]
+            with self.subTest(policy), Cluster(1, flags) as cluster, cluster.wait_leader().connect() as client:
+                client.call("HELLO", 3)
+                setup = [("CONFIG", "SET", "maxmemory-policy", policy), ("DEBUG", "SET-ACTIVE-EXPIRE", 0), ("CLIENT", "TRACKING", "ON", "NOLOOP")]
+                self.assertEqual(client.pipeline(setup), ["OK"] * 3)
+                client.pipeline([("SET", "cached", "x" * 1_200_000, "PX", ttl_ms), ("STRLEN", "cached")])
+                if policy == "noeviction":
+                    time.sleep(ttl_ms / 1000 + 0.1)  # polling the key would delete it
+                client.send("SET", "other", "x" * 1_200_000)
+                self.assertCountEqual([client.read(), client.read()], ["OK", [b"invalidate", [b"cached"]]])
