@@ -53,6 +53,8 @@ def pytest_collection_modifyitems(config, items):
     config.hook.pytest_deselected(items=[item for item in items if tier(item) not in wanted])
     items[:] = [item for item in items if tier(item) in wanted]
     for item in items:
+        if issubclass(item.cls, ClusterTestCase) and any(marker.name == "production_timeouts" for marker in item.own_markers):
+            raise pytest.UsageError(f"{item.nodeid} shares its cluster, so production_timeouts must be on its class")
         if config.getoption("timeout") is None:
             item.add_marker(pytest.mark.timeout(CASE_TIMEOUT_S[tier(item)] * TIME_FACTOR))
         if item.get_closest_marker("own_network"):
@@ -66,6 +68,14 @@ def pytest_collection_modifyitems(config, items):
 def pytest_runtest_setup(item):
     tolerance.longer_waits = not item.get_closest_marker("timing")
     tolerance.long_timeouts = tier(item) in ("quick", "ci") and not item.get_closest_marker("production_timeouts")
+
+
+@pytest.fixture(scope="class", autouse=True)
+def class_cleanup_errors(request):
+    """pytest 7 discards them, but that is where a shared cluster reports a crashed node or a sanitizer's finding."""
+    yield
+    for _, error, _ in getattr(request.cls, "tearDown_exceptions", ()):
+        raise error
 
 
 def pytest_exception_interact(node):

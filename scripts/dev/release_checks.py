@@ -96,6 +96,8 @@ def all_checks():
     yield Check("chaos-sidecar", "scripts/dev/chaos.sh --sidecar --secure --minutes {}", ("root",), (20, 8))
     yield Check("chaos-tsan", "scripts/dev/chaos.sh --tsan --nodes 3 --minutes 10", ("root",))
     yield Check("hostile", "scripts/dev/hostile.sh --minutes {}", ("root", "cgroup v1 or RAFTKV_CGROUP"), (30, 8))
+    yield Check("memory-ceiling", "RAFTKV_CEILING_MINUTES={} scripts/test.sh commands/ceiling -- --timeout=0",
+                ("root", "cgroup v1 or RAFTKV_CGROUP"), (30, 4))
     # At the default speed, ten minutes write too little data for a verdict.
     yield Check("soak", "scripts/dev/soak.sh {}", sizes=("--minutes 120", "--minutes 10 --speed 3"))
     yield Check("fuzz", "scripts/dev/fuzz.sh {}", sizes=(600, 35))  # seconds for each target

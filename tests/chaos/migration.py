@@ -214,7 +214,7 @@ class Migrate(BackgroundCli):
         def holds():
             ended = self.process.poll() is not None
             found = condition()
-            assert found or not ended, self.output()
+            assert not ended or found, self.output()
             return found
 
         try:

@@ -1,4 +1,4 @@
-"""The proxy disturbs exactly what it is told to disturb. Run by chaos_test.py."""
+"""The proxy disturbs exactly what it is told to disturb."""
 
 import os
 import socket

@@ -1,4 +1,4 @@
-"""The network of packets disturbs exactly what it is told to disturb. Run by chaos_test.py."""
+"""The network of packets disturbs exactly what it is told to disturb."""
 
 import socket
 import threading

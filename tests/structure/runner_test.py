@@ -29,6 +29,9 @@ class Sample(unittest.TestCase):
                 self.assertNotEqual(number, 1)
     @mark.own_network
     def test_fails_in_a_namespace(self): self.fail("inside")
+
+class Shared(unittest.TestCase):
+    def test_cleanup_fails(self): self.addClassCleanup(self.fail, "a node crashed")
 """
 
 
@@ -52,10 +55,11 @@ class Summaries(unittest.TestCase):
         run.selection.python_files = [sample]
         run.pytest("ci")
         text = str(run.summary)
-        self.assertEqual((run.summary.passed, len(run.summary.failed + run.summary.skipped)), (2, 4), text)
+        self.assertEqual((run.summary.passed, len(run.summary.failed + run.summary.skipped)), (2, 5), text)
         self.assertRegex(text, "SKIPPED .*test_lacks_a_program: no frobnicator")
         self.assertRegex(text, r"(?s)FAILED \S*test_fails\n.*1 == 1.*'number': 1")
         self.assertRegex(text, "AssertionError: inside|cannot create a network namespace")
+        self.assertIn("a node crashed", text)
         self.assertIn("left a process running\n    sleep 612", text)
 
     def test_a_failed_cpp_case_is_named_with_its_assertion(self):

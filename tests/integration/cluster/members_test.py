@@ -6,9 +6,14 @@ import shutil
 import time
 import unittest
 
-from tests.harness.cluster import HOST, ONE_LEADER, PEER_OFFSET, Cluster, until
+import pytest
+
+from tests.harness.cluster import HOST, ONE_LEADER, PEER_OFFSET, TIME_FACTOR, Cluster, until
 from tests.harness.load import Bench, Load, check_writes
 from tests.harness.wire import ErrorReply, encode
+
+# A node that is going to campaign does so within twice the election timeout of ONE_LEADER.
+ELECTION_WINDOW_S = 7 * TIME_FACTOR
 
 
 def members(cluster, node=None):
@@ -30,6 +35,7 @@ class Members(unittest.TestCase):
         where = ("--client", f"{HOST}:{node.port}", "--peer", f"{HOST}:{node.peer_port}")
         return self.cli(cluster, "members", "add", "--id", str(node.id), *where, *flags, **more)
 
+    @pytest.mark.timing
     def test_nodes_come_and_go_under_load(self):
         with Cluster(3, spare=2) as cluster, Load(cluster) as load, Bench(cluster, 14) as bench:
             load.wait_acknowledged_after(0, seconds=10)
@@ -214,7 +220,7 @@ class Members(unittest.TestCase):
             self.assertIn("there is no response from", refused.stderr)
             self.cli(cluster, *announce, "--force")
             before = cluster.wait_leader().raft()["raft_term"]
-            end = time.monotonic() + 1.5
+            end = time.monotonic() + ELECTION_WINDOW_S
             while time.monotonic() < end:
                 self.assertEqual(cluster.wait_leader().call("SET", "a", "b"), "OK")
             self.assertEqual(cluster.wait_leader().raft()["raft_term"], before)

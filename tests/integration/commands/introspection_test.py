@@ -2,6 +2,8 @@
 
 import socket
 
+import pytest
+
 from tests.harness.beside_redis import BesideRedis
 from tests.harness.cluster import HOST, SANITIZED, until
 from tests.harness.wire import Connection, ErrorReply
@@ -412,6 +414,7 @@ class Introspection(BesideRedis):
 
         self.same(scenario)
 
+    @pytest.mark.timing
     def test_debug_sleep_blocks_clients_but_not_the_cluster(self):
         leader = self.cluster.wait_leader(agreed=True)
         term = leader.info("raft")["raft_term"]

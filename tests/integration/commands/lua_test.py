@@ -99,7 +99,7 @@ class Lua(ClusterTestCase):
         with self.leader.connect() as connection:
             until(lambda: connection.call("SCRIPT", "KILL") == "OK", 30, "a script runs")
 
-    @pytest.mark.quick
+    @pytest.mark.timing
     def test_endless_scripts_cause_no_leader_change(self):
         term = self.leader.raft()["raft_term"]
         for script in (

@@ -62,3 +62,11 @@ class TimeCeiling(unittest.TestCase):
             for name, command in READS.items():
                 with self.subTest(name, node=node):
                     self.assert_stopped(node, [command])
+
+
+@pytest.mark.quick
+class OneNode(unittest.TestCase):
+    def test_an_endless_script_is_aborted_and_rolled_back(self):
+        with Cluster(1, [f"--main_thread_busy_ms={6 * LIMIT_MS}"]) as cluster:
+            self.assertIn(STOPPED, cluster.call(*WRITES["script"][0]))
+            self.assertEqual(cluster.call("EXISTS", "out"), 0)

@@ -197,10 +197,9 @@ class DocumentedWrites(unittest.TestCase):
 
     def newer_server(self, name):
         program = os.path.join(BUILD_DIR, "newer_servers", name, "bin", f"{name}-server")
-        if not os.path.exists(program):
-            if not shutil.which("micromamba"):
-                self.skipTest("micromamba is needed to install the server")
-            subprocess.run([INSTALL], env={**os.environ, "RAFTKV_BUILD_DIR": BUILD_DIR}, check=True)
+        if not os.path.exists(program) and not shutil.which("micromamba"):
+            self.skipTest("micromamba is needed to install the server")
+        subprocess.run([INSTALL], env={**os.environ, "RAFTKV_BUILD_DIR": BUILD_DIR}, check=True)
         return program
 
     def test_debians_redis(self):

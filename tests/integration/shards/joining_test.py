@@ -109,6 +109,7 @@ class Add(JoiningTestCase):
         other.change("add", other.address_of(2))
         self.assert_refused("belongs to a different cluster", "add", other.address_of(2))
 
+    @pytest.mark.ci
     def test_a_cluster_with_keys_neither_becomes_nor_replaces_a_shard(self):
         self.start(1, 2, 3)
         self.as_single_cluster(3, ("SET", "k", "v"))
@@ -119,6 +120,7 @@ class Add(JoiningTestCase):
         self.as_single_cluster(2, ("SET", "k", "v"))
         self.assert_refused("with an empty one", "replace", self.sharded.address_of(2), "--yes_i_accept_data_loss", SHORT_TIMEOUT)
 
+    @pytest.mark.ci
     def test_a_shard_without_the_password_is_refused_and_opens_no_other(self):
         self.start(1, 2, password="secret")
         second = self.shards[2]

@@ -244,6 +244,7 @@ class Health(Case):
 
 
 class Rclone(Case):
+    @pytest.mark.ci
     def test_an_encrypting_remote_works_and_its_password_is_not_recorded(self):
         password = subprocess.run(["rclone", "obscure", "open sesame"], check=True, capture_output=True, text=True).stdout.strip()
         remote = f":crypt,remote='{self.archive}',password='{password}':raftkv"
