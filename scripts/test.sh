@@ -5,16 +5,16 @@
 #   scripts/test.sh --release [--help]
 #
 # Each case belongs to one tier:
-#   --quick           the default: Raft, the protocol, the log store, the simulator, and real clusters for the
-#                     guarantees, examples and features in the README
+#   --quick           the default without NAME: Raft, the protocol, the log store, the simulator, and real clusters
+#                     for the guarantees, examples and features in the README
 #   --ci              all other unit tests and functional cases. Some need root, npm or micromamba
 #   --timing          the cases that assert elapsed time. They run one at a time, and need an idle machine
-#   --release         the release checks, which take hours: campaigns, sanitizers, mutants, packages, upgrades.
-#                     --long runs only their test cases
+#   --release         the release checks, which take hours: campaigns, sanitizers, mutants, packages, upgrades
+#   --long            only the test cases among the release checks
 #
 #   NAME              only the tests that have NAME in the path of their file: hash, server/peer, failover, unit. Any
 #                     other name is looked up in the source paths, and selects that module's tests: executor,
-#                     server/replica/write/gates.cc. Without a tier, the cases of all tiers run
+#                     server/replica/write/gates.cc. Without a tier, long cases run only if no others match
 #
 # Builds other than build/:
 #   --dev             the build that compiles fastest (build-dev/). Timing cases may fail there
@@ -31,9 +31,10 @@ set -euo pipefail
 # shellcheck source=scripts/lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 
-case "${1:-}" in
-  -h | --help) usage; exit 0 ;;
-esac
+if [[ "${1:-}" != --release && " $* " =~ \ (-h|--help)\  ]]; then
+  usage
+  exit 0
+fi
 "$ROOT/scripts/bootstrap.sh" build run test
 [[ "${1:-}" != --release ]] || exec_python scripts.dev.release_checks "${@:2}"
 exec_python scripts.dev.run_tests "$@"

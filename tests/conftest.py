@@ -45,16 +45,22 @@ def tier(item):
     return tier_of([marker.name for marker in item.iter_markers()])
 
 
+def mistake_in(item):
+    if not issubclass(item.cls or object, unittest.TestCase):
+        return "write this case as a method of a unittest.TestCase"
+    if tier(item) not in tiers_in(item.path):
+        return f"scripts/test.sh would not find this case; write pytest.mark.{tier(item)} in its own file"
+    if issubclass(item.cls, ClusterTestCase) and any(marker.name == "production_timeouts" for marker in item.own_markers):
+        return "this case shares its cluster, so production_timeouts must be on its class"
+    return None
+
+
 def pytest_collection_modifyitems(config, items):
-    for path, found in {(item.path, tier(item)) for item in items}:
-        if found not in tiers_in(path):
-            raise pytest.UsageError(f"{path} inherits the marker '{found}' from another file; add a marker in this file")
     wanted = config.getoption("tier") or TIERS
-    config.hook.pytest_deselected(items=[item for item in items if tier(item) not in wanted])
-    items[:] = [item for item in items if tier(item) in wanted]
+    omitted = {item for item in items if tier(item) not in wanted and not mistake_in(item)}
+    config.hook.pytest_deselected(items=list(omitted))
+    items[:] = [item for item in items if item not in omitted]
     for item in items:
-        if issubclass(item.cls, ClusterTestCase) and any(marker.name == "production_timeouts" for marker in item.own_markers):
-            raise pytest.UsageError(f"{item.nodeid} shares its cluster, so production_timeouts must be on its class")
         if config.getoption("timeout") is None:
             item.add_marker(pytest.mark.timeout(CASE_TIMEOUT_S[tier(item)] * TIME_FACTOR))
         if item.get_closest_marker("own_network"):
@@ -66,6 +72,8 @@ def pytest_collection_modifyitems(config, items):
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item):
+    if mistake := mistake_in(item):
+        item.runtest = functools.partial(pytest.fail, mistake, pytrace=False)
     tolerance.longer_waits = not item.get_closest_marker("timing")
     tolerance.long_timeouts = tier(item) in ("quick", "ci") and not item.get_closest_marker("production_timeouts")
 

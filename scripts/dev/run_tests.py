@@ -20,11 +20,12 @@ CORES = len(os.sched_getaffinity(0))
 WORKERS = min(4 * CORES, 12)
 CTEST_TIMEOUT_S = 3600
 PYTEST_NO_CASES = 5
+USAGE = "%(prog)s [TIER ...] [NAME ...] [BUILD ...] [-- pytest arguments]\n       %(prog)s --release [CHECK ...]\n       %(prog)s --help"
 LARGER_TIERS = "That was the quick tier. The larger tiers are scripts/test.sh --ci, --timing and --release."
 
 
 def parse_arguments(words):
-    parser = argparse.ArgumentParser(prog="scripts/test.sh", usage="see scripts/test.sh --help", add_help=False, allow_abbrev=False)
+    parser = argparse.ArgumentParser(prog="scripts/test.sh", usage=USAGE, add_help=False, allow_abbrev=False)
     parser.add_argument("names", nargs="*")
     for tier in TIERS:
         parser.add_argument(f"--{tier}", dest="tiers", action="append_const", const=tier)
@@ -33,12 +34,24 @@ def parse_arguments(words):
     end = words.index("--") if "--" in words else len(words)
     options = parser.parse_intermixed_args(words[:end])
     options.for_pytest = words[end + 1 :]
-    options.tiers = [tier for tier in TIERS if tier in (options.tiers or (TIERS if options.names else ["quick"]))]
+    for name in {*TIERS, "release"}.intersection(options.names):
+        parser.error(f"'{name}' is a tier; write --{name}")
     try:
         options.selection = Selection(options.names)
     except LookupError as error:
         parser.error(str(error))
+    options.tiers = [tier for tier in TIERS if tier in (options.tiers or default_tiers(options))]
+    if "-k" in options.for_pytest:  # it cannot select among the C++ cases
+        options.selection.programs = []
     return options
+
+
+def default_tiers(options):
+    """Long cases take minutes and install large packages, so a name selects them only if it matches nothing else."""
+    if not options.names:
+        return ["quick"]
+    only_long = not options.selection.programs and all(tiers_in(file) == {"long"} for file in options.selection.python_files)
+    return ["long"] if only_long else ["quick", "ci", "timing"]
 
 
 def processes_with(variable):
@@ -68,28 +81,36 @@ class Run:
             subprocess.run([ROOT / "scripts/bootstrap.sh", "ci", *groups], check=True)
         if self.options.names:
             targets = self.selection.programs + (["python_test_programs"] if python_tiers else [])
+            if not targets:
+                return
         else:
             targets = ["quick_tests"] if self.options.tiers == ["quick"] else []
         subprocess.run([ROOT / "scripts/build.sh", self.preset, *targets], check=True)
 
     def run_tier(self, tier):
         if self.selection.programs:
-            print(f"== Tier {tier}: C++ tests", flush=True)
             self.ctest(tier)
         if self.python_files(tier):
             print(f"== Tier {tier}: Python tests", flush=True)
             if tier != "timing":
-                # Long cases and instrumented servers keep a core busy.
-                busy = tier == "long" or self.preset in ("asan", "tsan", "coverage")
-                self.pytest(tier, "-m", "not timing", "--dist=loadscope", f"--numprocesses={min(CORES, WORKERS) if busy else WORKERS}")
+                self.pytest(tier, "-m", "not timing", "--dist=loadscope", f"--numprocesses={self.workers(tier)}")
             if tier in ("timing", "long"):
                 self.pytest(tier, "-m", "timing")
 
+    def workers(self, tier):
+        classes = sum(file.read_text(encoding="utf-8").count("\nclass ") for file in self.python_files(tier))
+        # Long cases and instrumented servers keep a core busy.
+        busy = tier == "long" or self.preset in ("asan", "tsan", "coverage")
+        return 0 if classes == 1 else min(classes, WORKERS, CORES if busy else WORKERS)
+
     def ctest(self, tier):
+        command = ["ctest", "--preset", self.preset, "-L", f"^{tier}$", "-R", self.selection.ctest_pattern]
+        if b"Total Tests: 0" in subprocess.run([*command, "--show-only"], cwd=ROOT, capture_output=True).stdout:
+            return
+        print(f"== Tier {tier}: C++ tests", flush=True)
         with self.scratch_directory() as scratch:
             report = scratch / "reports/ctest.xml"
             report.parent.mkdir()
-            command = ["ctest", "--preset", self.preset, "-L", f"^{tier}$", "-R", self.selection.ctest_pattern, "--no-tests=ignore"]
             command += ["-j", str(1 if tier == "timing" else 2 * CORES), "--timeout", str(CTEST_TIMEOUT_S), "--no-label-summary"]
             command += ["--output-junit", report, "--test-output-truncation", "middle"]
             code = self.call(command, scratch, RAFTKV_REPORTS=report.parent, RAFTKV_EXCLUDED_CASES=self.selection.excluded_cases)
@@ -100,7 +121,8 @@ class Run:
             report = scratch / "pytest.xml"
             command = [sys.executable, "-m", "pytest", *self.python_files(tier), f"--tier={tier}", f"--junitxml={report}", "-rN", "--no-header"]
             command += ["--verbose", *arguments, *self.options.for_pytest]
-            code = self.call(command, scratch, RAFTKV_BUILD_DIR=self.build_dir, PYTHONPYCACHEPREFIX=self.build_dir / "pycache")
+            bytecode = {"PYTHONPYCACHEPREFIX": self.build_dir / "pycache", "PYTHONDONTWRITEBYTECODE": ""}
+            code = self.call(command, scratch, RAFTKV_BUILD_DIR=self.build_dir, **bytecode)
             self.summary.add_report(report, "pytest", None if code in (0, PYTEST_NO_CASES) else f"exit code {code}")
 
     @staticmethod
@@ -132,6 +154,8 @@ def main():
     options = parse_arguments(sys.argv[1:])
     summary = Summary(require_prerequisites=os.environ.get("RAFTKV_REQUIRE_PREREQUISITES") == "1")
     signal.signal(signal.SIGTERM, signal.default_int_handler)
+    if signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:  # respect nohup
+        signal.signal(signal.SIGHUP, signal.default_int_handler)
     try:
         for preset in options.presets or ["release"]:
             run = Run(options, preset, summary)
@@ -145,6 +169,8 @@ def main():
     print(f"\n{summary}")
     if options.tiers == ["quick"] and not options.names:
         print(LARGER_TIERS)
+    elif options.names and "long" not in options.tiers:
+        print("Long cases, if any, were omitted; --long runs them.")
     sys.exit(0 if summary.succeeded() else 1)
 
 

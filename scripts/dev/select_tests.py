@@ -28,6 +28,8 @@ def tests_of(source):
 
 def resolve(name):
     """Returns the test files that have the name in their path, or else those of the source files that have it."""
+    if name.startswith(("/", ".")) and (path := pathlib.Path(name).resolve()).is_relative_to(ROOT):
+        name = str(path.relative_to(ROOT))
     if files := files_matching(name):
         return files
     sources = (file.relative_to(ROOT) for top in SOURCE_FOLDERS for file in (ROOT / top).rglob("*") if file.is_file())
@@ -45,7 +47,7 @@ class Selection:
         files = set()
         for name in names or [""]:
             if not (found := resolve(name)):
-                raise LookupError(f"no test or source file has '{name}' in its path; try a part of a path, such as hash or server/peer")
+                raise LookupError(f"no *_test file and no C++ source file has '{name}' in its path; try a part of a path, such as hash or server/peer")
             files |= found
         self.python_files = sorted(file for file in files if file.suffix == ".py")
         cpp_files = files.difference(self.python_files)

@@ -33,7 +33,7 @@ class Summary:
         """Counts the cases of GoogleTest or pytest. `problem` describes a failure of the program itself, which counts unless
         a failed case explains it."""
         for case in cases_in(report):
-            name = f"{case.get('classname')}.{case.get('name')}"
+            name = f"{case.get('classname')}.{case.get('name')}".lstrip(".")
             if failures := case.findall("failure") + case.findall("error"):
                 self.failed.append((name, "\n".join(failure.text or "" for failure in failures)))
                 problem = None
@@ -69,5 +69,5 @@ class Summary:
         for name, description in self.failed:
             lines += [f"FAILED {name}", *(f"    {line}" for line in shorten(description))]
         if not self.passed and not self.failed:
-            lines.append("No case ran. Check the names and the tier.")
+            lines.append("All selected cases were skipped." if self.skipped else "No case ran. Check the names and the tier.")
         return "\n".join([*lines, f"{self.passed} passed, {len(self.failed)} failed, {len(self.skipped)} skipped"])

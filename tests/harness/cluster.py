@@ -361,7 +361,7 @@ class Cluster:
     def __exit__(self, kind, *_):
         crashed = [node for node in self.nodes if not node.alive() and not node.expected_to_end]
         reported = [node for node in self.nodes if node.sanitizer_report()]
-        self.close(keep=kind is not None or bool(crashed or reported))
+        self.close(keep=kind not in (None, KeyboardInterrupt) or bool(crashed or reported))
         if kind is None:
             if crashed:
                 raise AssertionError(f"{crashed} ended by themselves, exit code {crashed[0].process.returncode}")
@@ -403,11 +403,12 @@ class Cluster:
 
     def close(self, keep=False):
         Cluster._live.discard(self)
+        states = {node: "was running" if node.alive() else f"exit code {node.process and node.process.returncode}" for node in self.nodes}
         self.kill_all()
         if keep:
             print(f"\nThe cluster's data and logs are in {self.home}", file=sys.stderr)
             for node in self.nodes:
-                print(f"--- {node}, exit code {node.process and node.process.returncode}", file=sys.stderr)
+                print(f"--- {node}, {states[node]}", file=sys.stderr)
                 print(node.log_tail(), file=sys.stderr)
         else:
             shutil.rmtree(self.home, ignore_errors=True)

@@ -30,6 +30,8 @@ class Sample(unittest.TestCase):
     @mark.own_network
     def test_fails_in_a_namespace(self): self.fail("inside")
 
+def test_function(): pass
+
 class Shared(unittest.TestCase):
     def test_cleanup_fails(self): self.addClassCleanup(self.fail, "a node crashed")
 """
@@ -55,10 +57,11 @@ class Summaries(unittest.TestCase):
         run.selection.python_files = [sample]
         run.pytest("ci")
         text = str(run.summary)
-        self.assertEqual((run.summary.passed, len(run.summary.failed + run.summary.skipped)), (2, 5), text)
+        self.assertEqual((run.summary.passed, len(run.summary.failed + run.summary.skipped)), (2, 6), text)
         self.assertRegex(text, "SKIPPED .*test_lacks_a_program: no frobnicator")
         self.assertRegex(text, r"(?s)FAILED \S*test_fails\n.*1 == 1.*'number': 1")
         self.assertRegex(text, "AssertionError: inside|cannot create a network namespace")
+        self.assertIn("as a method of a unittest.TestCase", text)
         self.assertIn("a node crashed", text)
         self.assertIn("left a process running\n    sleep 612", text)
 
@@ -95,6 +98,10 @@ class Selecting(unittest.TestCase):
     def test_a_source_file_selects_the_tests_of_its_module(self):
         self.assertEqual(Selection(["server/replica/write/gates.cc"]).programs, ["replica_test"])
         self.assertRaises(LookupError, Selection, ["no-such-file"])
+
+    def test_a_name_selects_long_cases_only_if_it_matches_no_others(self):
+        self.assertEqual(parse_arguments(["failover"]).tiers, ["quick", "ci", "timing"])
+        self.assertEqual(parse_arguments(["failover_page"]).tiers, ["long"])
 
     def test_the_closest_marker_decides_the_tier(self):
         for markers, tier in (("", "ci"), ("ci long", "ci"), ("long quick", "long"), ("timing quick", "timing"), ("timing long", "long")):
