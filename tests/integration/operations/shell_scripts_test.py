@@ -249,10 +249,10 @@ class Scripts(unittest.TestCase):
         self.assertTrue(self.runs(self.pids()[0]))
 
     def test_peers_do_not_use_ephemeral_ports(self):
-        self.port = 23_001  # 10000 above it, Linux takes ports for outgoing connections
+        self.port = 25_301  # outside the ranges of ports.py; 10000 above it, Linux takes ports for outgoing connections
         self.assertEqual(self.start("--nodes", 1)[0], 0)
         with open(os.path.join(self.dir, "cluster")) as cluster:
-            self.assertEqual(cluster.read(), f"1@{HOST}:23001@{HOST}:13001\n")
+            self.assertEqual(cluster.read(), f"1@{HOST}:25301@{HOST}:15301\n")
 
     def test_equivalent_paths_name_the_same_folder(self):
         self.dir = os.path.join(self.folder.name, "a [b] c")
