@@ -58,7 +58,10 @@ _PR_SET_PDEATHSIG = 1
 
 def timeout_flags():
     """The default flags of each node. A test's own flags override them."""
-    return SCALED_TIMEOUTS + (ONE_LEADER if tolerance.long_timeouts else [])
+    if not tolerance.long_timeouts:
+        return SCALED_TIMEOUTS
+    # The limit for one command also counts the time that the node waits for a core.
+    return [*ONE_LEADER, f"--main_thread_busy_ms={round(300_000 * TIME_FACTOR)}"]
 
 
 def patience(seconds):

@@ -16,7 +16,7 @@ import pytest
 
 from tests.harness.any_command import GROUPS_OF_KEYS, Calls, read_commands
 from tests.harness.beside_redis import rounds, seeds
-from tests.harness.cluster import CLI, HOST, ONE_LEADER, ROOT, TIME_FACTOR, Cluster, ClusterTestCase, patience, until
+from tests.harness.cluster import CLI, HOST, MEMORY_FACTOR, ONE_LEADER, ROOT, TIME_FACTOR, Cluster, ClusterTestCase, patience, until
 from tests.harness.wire import Connection, ConnectionLost, ErrorReply
 
 ALL = ("~*", "&*", "+@all")
@@ -454,7 +454,7 @@ class AnyCommand(unittest.TestCase):
                         served.add(group[0][0])
                 self.check_events(admin, events)
             self.assertEqual(admin.pipeline(dump), before)
-            self.assertGreater(len(served), 60 / TIME_FACTOR, "the calls must not all be refused")
+            self.assertGreater(len(served), 60 / MEMORY_FACTOR, "the calls must not all be refused")
 
     def flags_of(self, commands, call):
         return next(command.flags for command in commands if command.words[0] == call[0])

@@ -93,10 +93,19 @@ class Bank(ClusterTestCase):
         seconds *= TIME_FACTOR
         end = time.monotonic() + seconds
         disturb_at = time.monotonic() + seconds / 2
-        while time.monotonic() < end:
+        transfers_min = 50
+
+        def transfers():
+            return sum(teller.done for teller in tellers)
+
+        def has_done_enough():
+            return disturb is None and transfers() > transfers_min and audits > 20 and any(teller.aborted for teller in tellers)
+
+        while time.monotonic() < end + (0 if has_done_enough() else patience(30)):
             if disturb is not None and time.monotonic() > disturb_at:
                 disturb()
                 disturb = None
+                transfers_min += transfers()
             try:
                 balances = auditor.call("MGET", *ACCOUNTS)
             except (ConnectionLost, TimeoutError):
@@ -113,10 +122,10 @@ class Bank(ClusterTestCase):
                 raise teller.error
         balances = self.cluster.call("MGET", *ACCOUNTS)
         self.assertEqual(sum(map(int, balances)), START * len(ACCOUNTS), balances)
-        done = sum(teller.done for teller in tellers)
+        done = transfers()
         aborted = sum(teller.aborted for teller in tellers)
         print(f"\n{done} transfers, {aborted} aborted, {audits} audits", flush=True)
-        self.assertGreater(done, 50)
+        self.assertGreater(done, transfers_min)
         self.assertGreater(aborted, 0, "nothing ever collided: the test shows nothing")
         self.assertGreater(audits, 20)
         auditor.close()
