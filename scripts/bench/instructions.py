@@ -103,7 +103,7 @@ def run(flags, loads="", requests=500, baseline=None, profiles=None):
         raise SystemExit("valgrind is not installed")
     selected = chosen(LOADS, loads)
     rows = {name: [] for name in selected}
-    for program, own_flags, suffix in [(SERVER, flags, "")] + [(baseline, [], ".baseline")] * bool(baseline):
+    for program, own_flags, suffix in [(SERVER, ["--slow_leader_transfer=false", *flags], "")] + [(baseline, [], ".baseline")] * bool(baseline):
         for name, instructions, periodic, profile in measure(program, own_flags, selected, requests):
             rows[name].append((instructions, periodic))
             if profiles:
