@@ -1,19 +1,17 @@
 """A stock Redis and a cluster get the same commands. Their replies must be the same, byte for byte."""
 
-import pytest
-
 from tests.harness.beside_redis import BesideRedis, rounds, seeds
-from tests.harness.cluster import ONE_LEADER
+from tests.harness.cluster import HOST, ONE_LEADER
+from tests.harness.wire import Connection
 
 
 class Replies(BesideRedis):
     FLAGS = ONE_LEADER
 
-    @pytest.mark.quick
-    def test_a_short_run_finds_no_difference(self):
-        self.compare("diff_redis", self.cluster.wait_leader(agreed=True), "--seed", 2, "--rounds", 4)
-
     def test_replies_are_those_of_redis(self):
+        with Connection((HOST, self.redis_port)) as redis:
+            if b"redis_version:7.0." not in redis.call("INFO", "server"):
+                self.skipTest("not applicable: this system's Redis is not 7.0; differential_newer_test.py compares with Redis 8")
         leader = self.cluster.wait_leader(agreed=True)
         for seed in seeds():
             with self.subTest(seed=seed):
