@@ -98,7 +98,7 @@ Result<NodeStatus> find_leader(BackupPorts& ports, std::chrono::milliseconds tim
 
 std::chrono::seconds max_age_to_record(const BackupPlan& plan, const NodeStatus& leader) {
   const std::chrono::seconds recorded = leader.backup_max_age(plan.location.canonical_text());
-  const bool stays = plan.max_age_is_default && recorded != 0s && recorded != kNightlyMaxAge;
+  const bool stays = plan.max_age_is_default && recorded.count() != 0 && recorded != kNightlyMaxAge;
   return stays ? recorded : plan.max_age;
 }
 

@@ -3,6 +3,8 @@
 #include <gtest/gtest.h>
 #include <openssl/hmac.h>
 
+#include <ranges>
+
 #include "base/wire.h"
 #include "raft/codec.h"
 #include "server/cluster/join_request.h"

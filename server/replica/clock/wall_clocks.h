@@ -8,6 +8,7 @@
 #include <optional>
 #include <span>
 
+#include "raft/node.h"
 #include "raft/types.h"
 
 namespace raftkv::server {

@@ -15,6 +15,7 @@ namespace {
 
 using test::Client;
 using test::OneNode;
+using testing::HasSubstr;
 using testing::StartsWith;
 using Words = std::vector<std::string_view>;
 

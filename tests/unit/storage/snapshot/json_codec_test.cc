@@ -5,6 +5,7 @@
 
 #include "storage/data/type/json.h"
 #include "storage/snapshot/format/cbor.h"
+#include "storage/snapshot/rdb/rdb_encoder.h"
 #include "storage/snapshot/rdb/rdb_payload.h"
 
 namespace raftkv::storage {
