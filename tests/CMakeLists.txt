@@ -55,7 +55,7 @@ add_library(raftkv_fake_node OBJECT support/fake_node.cc)
 target_link_libraries(raftkv_fake_node PUBLIC raftkv_client)
 raftkv_use_profile(raftkv_fake_node test)
 raftkv_test(unit/client LINK raftkv_fake_node
-  TIMING *Deadline* ClusterClientDeadNodes.* ClusterClientUnknown.*ThatNobody*)
+  TIMING *Deadline* ClusterClientDeadNodes.* ClusterClientUnknown.*ThatNobody* *.AShardThatHangs*)
 raftkv_test(unit/client/cli LINK raftkv_fake_node raftkv_cli
   TIMING CliBench.*Latencies* CliBench.Stops* CliBench.GivesUp* CliStatusHealth.NodesThatHang*)
 raftkv_test(unit/client/shards PROGRAM mover_test ONE_THREAD LINK raftkv_mover)

@@ -155,10 +155,8 @@ class ProxyRules(unittest.TestCase):
 
     def test_a_node_that_does_not_run_is_not_reached(self):
         self.listener.close()
-        dialler = socket.create_connection((HOST, self.port), timeout=5)
-        self.addCleanup(dialler.close)
-        dialler.settimeout(5)
-        try:
+        try:  # the reset may arrive before connect() has returned
+            dialler = self.enterContext(socket.create_connection((HOST, self.port), timeout=5))
             self.assertEqual(dialler.recv(1), b"")
         except ConnectionResetError:
             pass

@@ -7,6 +7,7 @@ import unittest
 
 from tests.chaos.chaos_cluster import Router, enter_namespace
 from tests.chaos.proxy_test import Peer, received
+from tests.harness.cluster import until
 
 PORT = 7000
 
@@ -55,13 +56,20 @@ class RouterRules(unittest.TestCase):
         self.addCleanup(acceptor.close)
         return dialler, acceptor
 
-    def arrive(self, count):
+    def arrive(self, count, lossy=False):
         """Sends `count` packets. Returns the numbers of those that arrive, in the order of arrival."""
         sender, receiver = self.bound(self.one), self.bound(self.two)
         numbers = []
+
+        def collect():
+            numbers.extend(self.those_that_came(receiver, 0.0005))
+            return numbers
+
         for number in range(count):
             sender.sendto(b"%d" % number, receiver.getsockname())
-            numbers += self.those_that_came(receiver, 0.0005)
+            # The kernel would drop packets that pile up while the router has no core.
+            until(lambda: number - max(collect(), default=0) < 50, 10, "the router keeps up", pause=0)
+        until(lambda: lossy or len(set(collect())) == count, 10, "all packets arrive", pause=0)
         return numbers + self.those_that_came(receiver, 0.5)
 
     @staticmethod
@@ -108,7 +116,7 @@ class RouterRules(unittest.TestCase):
 
     def test_packets_are_lost_at_the_configured_rate(self):
         self.network.set(self.one, self.two, loss_percent=30)
-        came = self.arrive(1000)
+        came = self.arrive(1000, lossy=True)
         self.assertEqual(came, sorted(set(came)))
         self.assertTrue(600 < len(came) < 800, len(came))
 

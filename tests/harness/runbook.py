@@ -48,7 +48,7 @@ class RunbookTestCase(unittest.TestCase):
         """Runs a shell command line, so that printed advice can be passed as it is. Returns the exit code and the output."""
         nodes = "" if "--nodes" in command else f" --nodes {self.shards[self.seed].node_list}"
         done = subprocess.run(
-            ["bash", "-c", f"raftkv-cli {command}{nodes} --timeout_ms={2000 * TIME_FACTOR:.0f}"],
+            ["bash", "-c", f"raftkv-cli {command}{nodes} --timeout_ms={3000 * TIME_FACTOR:.0f}"],
             cwd=self.folder,
             env={**os.environ, "PATH": f"{BUILD_DIR}:{os.environ['PATH']}", **self.login},
             capture_output=True,

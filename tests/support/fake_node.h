@@ -51,7 +51,12 @@ struct Known {
 // The answer to RAFT.MEMBERS LIST of node `id`, which knows these members.
 Answer members_of(int id, int leader, const std::vector<Known>& members);
 
-// For clients that soon turn to another node.
+// No attempt times out on a busy machine, so that the tests can count requests.
+inline constexpr ClientOptions kPatient{.command_timeout = std::chrono::seconds(20),
+                                        .connect_timeout = std::chrono::seconds(10),
+                                        .attempt_timeout = std::chrono::seconds(10)};
+
+// For tests of timeouts, which belong to the timing tier.
 inline ClientOptions quick(
     std::chrono::milliseconds command_timeout = std::chrono::milliseconds(2000)) {
   return {.command_timeout = command_timeout,

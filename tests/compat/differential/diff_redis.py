@@ -173,10 +173,6 @@ def refcount(a, b):
 
 
 COMPARE = {
-    b"ttl": near(1),
-    b"pttl": near(1000),
-    b"expiretime": near(1),
-    b"pexpiretime": near(1000),
     b"keys": unordered,
     b"scan": scanned,
     b"randomkey": same_nullness,
@@ -196,17 +192,23 @@ COMPARE = {
     b"object|refcount": refcount,
     b"object|idletime": near(10),
 }
+# Replies that depend on when each server has executed the commands, with their units per second.
+TIMES = {b"ttl": 1, b"pttl": 1000, b"expiretime": 1, b"pexpiretime": 1000}
+
 # Where we follow later releases.
 COMPARE_WITH_REDIS_7 = {b"object|encoding": encoding_of_redis_7, **diff_stream.COMPARE_WITH_REDIS_7}
 
 
-def comparison(args, special):
+def comparison(args, special, age_s):
+    """`age_s`: no key is older than this, so it limits how far apart the servers have set or read a TTL."""
     name = args[0].lower() if args else b""
     with_subcommand = b"|".join(args[:2]).lower()
     if with_subcommand in special or with_subcommand in COMPARE:
         name = with_subcommand
     if name in special:
         return special[name]
+    if name in TIMES:
+        return near((1 + age_s) * TIMES[name])
     return COMPARE.get(name, scored if name.startswith((b"z", b"bz")) else exact)
 
 
@@ -218,6 +220,7 @@ class Pair:
         self.node = Connection(node_port)
         self.newer = valkey_port is not None
         self.references = [self.redis] + ([Connection(valkey_port)] if self.newer else [])
+        self.emptied_at = time.monotonic()
         self.sent = 0
         self.dumps = 0
         self.differences = 0
@@ -236,6 +239,7 @@ class Pair:
         commands = [args for args in commands if not (self.newer and diff_newer.is_left_out(args))]
         for i in range(0, len(commands), 200):
             part = commands[i : i + 200]
+            sent_at = time.monotonic()
             for side in [self.node] + ([] if apart else self.references):
                 side.send(part)
             for j, args in enumerate(part):
@@ -245,7 +249,10 @@ class Pair:
                         side.send([args])
                 theirs, ours = [side.receive() for side in self.references], self.node.receive()
                 self.sent += 1
-                if not any(comparison(args, special)(reply, ours) for reply in theirs):
+                if args == [b"FLUSHALL"]:
+                    self.emptied_at = sent_at
+                same = comparison(args, special, time.monotonic() - self.emptied_at)
+                if not any(same(reply, ours) for reply in theirs):
                     self.report(label, commands[max(0, i + j - 12) : i + j], args, theirs[0], ours)
 
     def run_and_dump(self, commands, label, special={}):
@@ -390,6 +397,7 @@ def main():
         for side in (*pair.references, pair.node):
             side.call(b"HELLO", protocol)
             side.call(b"FLUSHALL")
+        pair.emptied_at = time.monotonic()
         pair.run(list(by_hand()), "by hand, RESP" + protocol.decode(), apart=True)
         pair.run(list(diff_containers.by_hand()), "containers by hand, RESP" + protocol.decode())
         pair.run(list(diff_stream.by_hand()), "streams by hand, RESP" + protocol.decode())

@@ -13,7 +13,7 @@ import redis
 from redis.cluster import ClusterNode, RedisCluster
 from redis.exceptions import RedisClusterException
 
-from tests.harness.cluster import HOST, ROOT, TIME_FACTOR, ClusterTestCase, patience, until
+from tests.harness.cluster import HOST, ROOT, ClusterTestCase, patience, until
 from tests.harness.node_clients import install_newest_node_clients, install_node_clients
 from tests.harness.redis_py import install_newest_redis_py
 
@@ -165,8 +165,9 @@ class RedisPy(ClusterTestCase):
         self.assertEqual(client.incrbyfloat("py:f", 1.5), 1.5)
         client.mset({"py:a": 1, "py:b": 2})
         self.assertEqual(client.mget("py:a", "py:b", "py:none"), ["1", "2", None])
+        began = time.monotonic()
         self.assertTrue(client.expire("py:a", 100))
-        self.assertIn(client.ttl("py:a"), (99, 100))
+        self.assertIn(client.ttl("py:a"), range(99 - int(time.monotonic() - began), 101))
         self.assertEqual(client.type("py:a"), "string")
         self.assertEqual(set(client.scan_iter("py:[ab]")), {"py:a", "py:b"})
 
@@ -260,12 +261,10 @@ class RedisPy(ClusterTestCase):
 
     def test_a_lock_expires_with_its_ttl(self):
         client = self.client()
-        self.assertTrue(client.set("py:lease", "me", nx=True, px=300))
-        self.assertIsNone(client.set("py:lease", "you", nx=True, px=300))
-        end = time.monotonic() + 5
-        while not client.set("py:lease", "you", nx=True, px=300):
-            self.assertLess(time.monotonic(), end, "the lock never expired")
-            time.sleep(0.01)
+        with client.pipeline(transaction=True) as pipe:  # so that the lock cannot expire between the attempts
+            pipe.set("py:lease", "me", nx=True, px=300).set("py:lease", "you", nx=True, px=300)
+            self.assertEqual(pipe.execute(), [True, None])
+        until(lambda: client.set("py:lease", "you", nx=True, px=300), 5, "the lock expires")
 
     @pytest.mark.quick
     def test_the_cluster_client_finds_the_leader(self):
@@ -284,7 +283,7 @@ class RedisPy(ClusterTestCase):
         leader = self.cluster.wait_leader(agreed=True)
         leader.kill()
         try:
-            end = time.monotonic() + 15 * TIME_FACTOR
+            end = time.monotonic() + patience(20)
             while True:
                 try:
                     client = client or self.cluster_client()

@@ -61,16 +61,26 @@ class AnyPath:
         """Counts turns by the slow commands of another client, because a rate would depend on the machine."""
         readers = [self.connect(receive_buffer=4 << 20) for _ in range(10)]
         busy = self.enterContext(self.leader.connect(20 * TIME_FACTOR))
-        slow_commands = 150
-        busy.send_raw((encode("DEBUG", "BLOCK", 0.03 * TIME_FACTOR) + encode("INCR", "turns")) * slow_commands)
-        before = int(readers[0].call("GET", "turns") or 0)
-        for reader in readers:
-            reader.send("GET", "value")
-        with concurrent.futures.ThreadPoolExecutor(len(readers)) as pool:
+        slow_command = encode("DEBUG", "BLOCK", 0.03 * TIME_FACTOR) + encode("INCR", "turns")
+        total, ahead = 150, 20
+
+        def keep_busy():
+            """Sends only a few commands ahead, so that few turns pass while this process or a follower stalls."""
+            for number in range(total):
+                busy.read()
+                busy.read()
+                if number + ahead < total:
+                    busy.send_raw(slow_command)
+
+        with concurrent.futures.ThreadPoolExecutor(len(readers) + 1) as pool:
+            busy.send_raw(slow_command * ahead)
+            load = pool.submit(keep_busy)
+            before = int(readers[0].call("GET", "turns") or 0)
+            for reader in readers:
+                reader.send("GET", "value")
             self.assertEqual(set(pool.map(Connection.read, readers)), {VALUE})
-        self.assertLess(int(readers[0].call("GET", "turns")) - before, 90)
-        for _ in range(2 * slow_commands):
-            busy.read()
+            self.assertLess(int(readers[0].call("GET", "turns")) - before, 90)
+            load.result()
 
     def test_a_subscriber_that_reads_at_once_keeps_up_with_many_publishers(self):
         """One thread serves all sockets, and the subscriber first. So the subscriber is never the slower side."""

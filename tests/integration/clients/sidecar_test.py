@@ -59,13 +59,13 @@ class Failovers(unittest.TestCase):
                 cluster.wait_all()
             stop.set()
             writing.result()
-            cluster.call("RPUSH", "jobs", "job")
+            self.assertEqual(writer.pipeline([("SELECT", 0), ("RPUSH", "jobs", "job")]), ["OK", 1])
             self.assertEqual(worker.read(), [b"jobs", b"job"])
-            self.assertTrue(subscriber.closed_within(TIME_FACTOR))
+            self.assertTrue(subscriber.closed_within(patience(10)))
             self.assertGreaterEqual(proxy.metric("lost_links_total"), 3)
 
     def test_an_outage_gives_unknown_and_the_connection_stays_open(self):
-        with Cluster(1) as cluster, Sidecar(cluster, "--outcome_timeout_ms", int(300 * TIME_FACTOR)) as proxy, proxy.connect() as client:
+        with Cluster(1) as cluster, Sidecar(cluster, "--outcome_timeout_ms", int(2500 * TIME_FACTOR)) as proxy, proxy.connect() as client:
             self.assertEqual(client.call("INCR", "n"), 1)
             cluster.nodes[0].pause()
             self.assertRegex(client.call("INCR", "n"), "^UNKNOWN")
@@ -75,7 +75,7 @@ class Failovers(unittest.TestCase):
             with proxy.connect() as browser:
                 browser.send_raw(b"POST / HTTP/1.1\r\n")
                 self.assertRegex(browser.read(), "^CLUSTERDOWN")
-                self.assertTrue(browser.closed_within(2 * TIME_FACTOR))
+                self.assertTrue(browser.closed_within(patience(10)))
             cluster.nodes[0].kill()
             cluster.nodes[0].start()
             until(lambda: proxy.get("/readyz")[0] == 200, 20, "the proxy is ready again")

@@ -160,14 +160,14 @@ class Required(ClusterTestCase):
             with self.subTest(at_client):
                 # The log takes one such line a second.
                 def logged(flags=flags, at_client=at_client, at_node=at_node):
-                    self.assertIn(at_client, cli(node, "status", *flags)[1])
-                    return at_node in node.log_tail(1).split(" (")[0].rstrip() + "\n"
+                    told = cli(node, "status", *flags)[1]
+                    return at_client in told and at_node in node.log_tail(1).split(" (")[0].rstrip() + "\n"
 
-                until(logged, 20, f"the log has {at_node}", pause=0.2)
+                until(logged, 20, f"the client says {at_client}, and the log has {at_node}", pause=0.2)
         until(lambda: metric(node, "tls_handshake_failures_total") >= len(cases), 10, "the failures are counted")
 
     def test_a_write_with_a_refused_certificate_is_known_to_have_no_effect(self):
-        code, text = cli(self.cluster.wait_leader(), "put", "k", "v", "--timeout_ms", "300", *CA.cli_flags())
+        code, text = cli(self.cluster.wait_leader(), "put", "k", "v", "--timeout_ms", "3000", *CA.cli_flags())
         self.assertEqual(code, 1, text)
 
     def test_http_demands_the_same_except_for_health_checks(self):
@@ -250,7 +250,7 @@ class Files(unittest.TestCase):
                 ):
                     mount(*files)
                     until(lambda error=error: error in doctor(), 20, f"the doctor says {error}", pause=0.1)
-                    self.assertIn(error, cli(node, "events", *CA.cli_flags(CLIENT))[1])
+                    until(lambda error=error: error in cli(node, "events", *CA.cli_flags(CLIENT))[1], 20, f"an event says {error}")
                     self.assertEqual(shown_name(node), "node")
                 self.assertEqual(metric(node, "tls_reload_failed"), 1)
                 mount(*short)

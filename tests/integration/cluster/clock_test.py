@@ -54,6 +54,7 @@ class WrongClocks(unittest.TestCase):
 
     def test_a_step_forward_is_followed_and_a_restart_then_expires_nothing(self):
         with cluster_with_clocks(-DAY_S, -DAY_S, -DAY_S) as cluster:
+            began = time.monotonic()
             self.assertEqual(cluster.call("SET", "lock", "me", "EX", 600), "OK")
             leader = cluster.wait_leader()
             for node in cluster.nodes:
@@ -62,7 +63,7 @@ class WrongClocks(unittest.TestCase):
             self.assert_time_is_right(cluster)
             cluster.kill_all()
             cluster.start()
-            self.assertAlmostEqual(cluster.call("TTL", "lock"), 560, delta=40)
+            self.assertIn(cluster.call("TTL", "lock"), range(570 - int(time.monotonic() - began), 601))
 
     def test_a_restore_refuses_a_time_that_the_cluster_has_had_twice(self):
         with cluster_with_clocks(0) as cluster:
@@ -83,6 +84,7 @@ class WrongClocks(unittest.TestCase):
 
     def test_the_doctor_finds_a_wrong_time_and_its_advice_sets_it_right(self):
         with cluster_with_clocks(DAY_S, DAY_S, DAY_S) as cluster:
+            began = time.monotonic()
             self.assertEqual(cluster.call("SET", "lock", "me", "EX", 600), "OK")
             for node in cluster.nodes:
                 node.set_clock(0)
@@ -97,4 +99,4 @@ class WrongClocks(unittest.TestCase):
             cluster.kill_all()
             cluster.start()
             self.assert_time_is_right(cluster)
-            self.assertAlmostEqual(cluster.call("TTL", "lock"), 570, delta=30)
+            self.assertIn(cluster.call("TTL", "lock"), range(570 - int(time.monotonic() - began), 601))

@@ -55,7 +55,7 @@ class Digests(unittest.TestCase):
 
         def rests():
             seen.append(cluster.wait_leader().raft()["raft_last_index"])
-            return len(seen) > 25 and len(set(seen[-25:])) == 1
+            return len(seen) > 40 and len(set(seen[-40:])) == 1
 
         until(rests, 30, "the log comes to rest", pause=0.1)
         return seen[-1]

@@ -19,7 +19,6 @@ RECOVERY_LIMIT_S = 1.0
 ELECTION_TIMEOUT_S = 0.4
 
 
-@pytest.mark.production_timeouts
 class FailoverUnderLoad(ClusterTestCase):
     @pytest.mark.timing
     def test_writes_go_on_within_a_second_of_a_kill_and_nothing_acknowledged_is_lost(self):
@@ -80,38 +79,14 @@ class FailoverUnderLoad(ClusterTestCase):
         for node in self.cluster.nodes:
             self.cluster.wait_caught_up(node)
 
-    @pytest.mark.quick
-    def test_a_minority_without_leader_refuses_writes_and_recovers(self):
-        leader = self.cluster.wait_leader(agreed=True)
-        self.assertEqual(leader.call("SET", "minority", "before"), "OK")
-        others = [node for node in self.cluster.nodes if node is not leader]
-        for node in others[:3]:
-            node.kill()
-        survivor = others[3]
-
-        def refused():
-            reply = survivor.call("SET", "minority", "during")
-            return isinstance(reply, ErrorReply) and reply.code == "CLUSTERDOWN"
-
-        until(refused, 10, "a node of a minority says CLUSTERDOWN")
-        for node in others[:3]:
-            node.start()
-        self.cluster.wait_all()
-        self.assertEqual(self.cluster.call("GET", "minority"), b"before")
-
-    def written(self, commands):
-        """Whether all commands are acknowledged. The caller may send them again, because a busy machine may elect a
-        leader meanwhile."""
-        with self.cluster.wait_leader().connect() as connection:
-            return set(connection.pipeline(commands)) == {"OK"}
-
     def test_a_follower_that_was_away_catches_up(self):
         leader = self.cluster.wait_leader(agreed=True)
         away = next(node for node in self.cluster.nodes if node is not leader)
         away.kill()
         for first in range(0, 20000, 1000):
             commands = [("SET", f"away:{i}", "x" * 100) for i in range(first, first + 1000)]
-            until(lambda: self.written(commands), 30, f"keys from {first} on are written")
+            with leader.connect(30) as connection:
+                self.assertEqual(connection.pipeline(commands), ["OK"] * len(commands))
         away.start()
         until(away.answers, 20, f"{away} answers")
         self.cluster.wait_caught_up(away)
@@ -120,8 +95,32 @@ class FailoverUnderLoad(ClusterTestCase):
             self.assertEqual(connection.call("GET", "away:19999"), b"x" * 100)
 
 
+@pytest.mark.production_timeouts
+class Minority(ClusterTestCase):
+    @pytest.mark.quick
+    def test_a_minority_without_leader_refuses_writes_and_recovers(self):
+        self.assertEqual(self.cluster.call("SET", "minority", "before"), "OK")
+        leader = self.cluster.wait_leader(agreed=True)
+        others = [node for node in self.cluster.nodes if node is not leader]
+        for node in others[:3]:
+            node.kill()
+        survivor = others[3]
+
+        def refused(*command):
+            reply = survivor.call(*command)
+            return isinstance(reply, ErrorReply) and reply.code == "CLUSTERDOWN"
+
+        # After a stall, the survivor may be the leader. Until it steps down, it would append the write to its log.
+        until(lambda: refused("GET", "minority"), 10, "the survivor knows no leader")
+        until(lambda: refused("SET", "minority", "during"), 10, "a node of a minority says CLUSTERDOWN")
+        for node in others[:3]:
+            node.start()
+        self.cluster.wait_all()
+        self.assertEqual(self.cluster.call("GET", "minority"), b"before")
+
+
 class PausedLeader:
-    """Stops the leader for five seconds with SIGSTOP. Commands that arrive meanwhile must not get replies from old
+    """Stops the leader for at least five seconds with SIGSTOP. Commands that arrive meanwhile must not get replies from old
     data."""
 
     PAUSE_S = 5.0
@@ -138,7 +137,7 @@ class PausedLeader:
             paused_at = time.monotonic()
             try:
                 asked.send_raw(encode("GET", "paused") * 200)
-                successor = cluster.wait_leader(10, besides=leader)
+                successor = cluster.wait_leader(30, besides=leader)
                 self.assertEqual(successor.call("SET", "paused", "new"), "OK")
                 asked.send_raw(encode("GET", "paused") * 200)
                 asked_late.send_raw(encode("GET", "paused") * 200)

@@ -173,7 +173,9 @@ class Members(unittest.TestCase):
                 with old.connect() as connection:
                     connection.send_raw(encode(*command))
                     last += 1
-                    until(lambda: int(old.raft()["raft_durable_index"]) >= last, 10, f"{old} has written entry {last}")
+                    until(lambda: int(old.raft()["raft_last_index"]) >= last, 10, f"{old} has appended entry {last}")
+            # Only now, because the leader might step down before five slow syncs have finished.
+            until(lambda: int(old.raft()["raft_durable_index"]) >= last, 10, f"{old} has written entry {last}")
             old.kill()
             for node in others:
                 node.start()

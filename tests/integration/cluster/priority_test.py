@@ -8,13 +8,16 @@ from tests.harness.wire import Connection
 
 
 class Priority(unittest.TestCase):
-    def test_the_preferred_node_takes_over_and_no_write_is_lost(self):
-        with Cluster(3, ["--election_timeout_ms=200"], single=True) as cluster:
-            preferred = cluster.followers()[0]
-            with Connection((HOST, preferred.single_port)) as proxied:
+    def test_the_setting_is_not_available_at_the_standalone_port(self):
+        with Cluster(2, single=True) as cluster:
+            with Connection((HOST, cluster.followers()[0].single_port)) as proxied:
                 self.assertIn("applies to a single node", proxied.call("CONFIG", "SET", "leader_priority", "100"))
                 # Tools write back what they have read.
                 self.assertNotIn(b"leader_priority", proxied.call("CONFIG", "GET", "*"))
+
+    def test_the_preferred_node_takes_over_and_no_write_is_lost(self):
+        with Cluster(3, ["--election_timeout_ms=200"]) as cluster:
+            preferred = cluster.followers()[0]
             self.assertEqual(preferred.call("CONFIG", "GET", "leader_priority"), [b"leader_priority", b"50"])
             with Load(cluster) as load:
                 load.wait_acknowledged_after(0, seconds=10)

@@ -48,7 +48,7 @@ def serves(cluster):
     return False
 
 
-@pytest.mark.production_timeouts
+@pytest.mark.timing  # the syncs must exceed the election timeout, but a stall that long would abort the transfer
 class SlowDisks(unittest.TestCase):
     def test_leadership_moves_on_request_and_after_a_crash(self):
         with faulty_cluster() as cluster, repeating(lambda: serves(cluster), 0.02):

@@ -74,7 +74,7 @@ class StandalonePort(ClusterTestCase):
         with self.leader.connect() as other:
             listed = other.call("CLIENT", "LIST").decode()
             self.assertIn(f"addr={own} laddr={HOST}:{self.follower.single_port} ", listed)
-            self.assertEqual(self.follower.info("clients")["proxied_clients"], "1")
+            until(lambda: self.follower.info("clients")["proxied_clients"] == "1", 10, "only this client is proxied")
             self.assertEqual(other.call("CLIENT", "KILL", "ADDR", own), 1)
         with self.assertRaises(ConnectionLost):
             client.call("PING")
@@ -172,28 +172,26 @@ class StandalonePort(ClusterTestCase):
                 self.cluster.wait_all()
 
     def test_an_idle_client_is_disconnected_by_the_leader(self):
-        self.assertEqual(self.leader.call("CONFIG", "SET", "timeout", "1"), "OK")
-        try:
-            client = self.connect()
-            self.assertEqual(client.call("PING"), "PONG")
-            with self.assertRaises(ConnectionLost):
-                client.read()
-        finally:
-            self.leader.call("CONFIG", "SET", "timeout", "0")
+        client, admin = self.connect(), self.enterContext(self.leader.connect())
+        self.assertEqual(client.call("PING"), "PONG")
+        admin.pipeline([("HELLO", 3), ("SUBSCRIBE", "admin")])  # exempts it from the timeout
+        self.assertEqual(admin.call("CONFIG", "SET", "timeout", "1"), "OK")
+        self.addCleanup(admin.call, "CONFIG", "SET", "timeout", "0")
+        with self.assertRaises(ConnectionLost):
+            client.read()
 
     def test_limits_and_a_cluster_without_a_leader(self):
-        self.assertEqual(self.follower.call("CONFIG", "SET", "maxclients", "3"), "OK")
+        admin = self.enterContext(self.follower.connect())
+        alone = {b"connected_clients:1", b"proxied_clients:0"}
+        until(lambda: alone <= set(admin.call("INFO", "clients").split()), 10, "the clients of earlier cases are gone")
+        self.assertEqual(admin.call("CONFIG", "SET", "maxclients", "4"), "OK")
         try:
             clients = [self.connect() for _ in range(3)]
             self.assertEqual([client.call("PING") for client in clients], ["PONG"] * 3)
             late = self.connect()
             self.assertEqual(late.read(), "ERR max number of clients reached")
         finally:
-            for client in clients:
-                client.close()
-            until(
-                lambda: self.follower.call("CONFIG", "SET", "maxclients", "10000") == "OK", 5, "there is room again"
-            )
+            self.assertEqual(admin.call("CONFIG", "SET", "maxclients", "10000"), "OK")
         others = [node for node in self.cluster.nodes if node is not self.follower]
         for node in others:
             node.pause()

@@ -145,8 +145,8 @@ class Blocking(ClusterTestCase):
 
         def consume(found):
             connection = self.client()
-            while (element := connection.blpop("q", 3)) is not None:
-                found.append(int(element[1]))
+            while (element := connection.blpop("q", 0)[1]) != "end":
+                found.append(int(element))
 
         threads = [threading.Thread(target=consume, args=(found,), daemon=True) for found in taken]
         for thread in threads:
@@ -154,6 +154,7 @@ class Blocking(ClusterTestCase):
         producer = self.client()
         for number in range(2000):
             producer.rpush("q", number)
+        producer.rpush("q", *["end"] * len(threads))
         for thread in threads:
             thread.join(patience(30))
         self.assertEqual(sorted(sum(taken, [])), list(range(2000)))
@@ -209,8 +210,8 @@ class Blocking(ClusterTestCase):
 
         def consume(name, found):
             connection = self.client()
-            while streams := connection.xreadgroup("g", name, {"s": ">"}, count=1, block=3000):
-                found.append(int(streams[0][1][0][1]["n"]))
+            while (value := connection.xreadgroup("g", name, {"s": ">"}, count=1, block=0)[0][1][0][1]["n"]) != "end":
+                found.append(int(value))
 
         threads = [threading.Thread(target=consume, args=(i, taken[i]), daemon=True) for i in range(6)]
         for thread in threads:
@@ -218,6 +219,8 @@ class Blocking(ClusterTestCase):
         producer = self.client()
         for number in range(1000):
             producer.xadd("s", {"n": number})
+        for _ in threads:
+            producer.xadd("s", {"n": "end"})
         for thread in threads:
             thread.join(patience(30))
         self.assertEqual(sorted(sum(taken, [])), list(range(1000)))

@@ -100,7 +100,10 @@ class Tracking(unittest.TestCase):
                 client.call("HELLO", 3)
                 setup = [("CONFIG", "SET", "maxmemory-policy", policy), ("DEBUG", "SET-ACTIVE-EXPIRE", 0), ("CLIENT", "TRACKING", "ON", "NOLOOP")]
                 self.assertEqual(client.pipeline(setup), ["OK"] * 3)
-                client.pipeline([("SET", "cached", "x" * 1_200_000, "PX", ttl_ms), ("STRLEN", "cached")])
+                self.assertEqual(client.call("SET", "cached", "x" * 1_200_000), "OK")
+                # In a transaction, the key cannot expire before it is read.
+                replies = client.pipeline([("MULTI",), ("PEXPIRE", "cached", ttl_ms), ("STRLEN", "cached"), ("EXEC",)])
+                self.assertEqual(replies[-1], [1, 1_200_000])
                 if policy == "noeviction":
                     time.sleep(ttl_ms / 1000 + 0.1)  # polling the key would delete it
                 client.send("SET", "other", "x" * 1_200_000)

@@ -4,11 +4,10 @@ import time
 
 import pytest
 
-from tests.harness.cluster import ClusterTestCase, LeaderClient
+from tests.harness.cluster import ClusterTestCase, LeaderClient, patience, until
 from tests.harness.wire import ConnectionLost, ErrorReply
 
 
-@pytest.mark.production_timeouts
 class Expiry(ClusterTestCase):
     NODES = 3
 
@@ -29,8 +28,9 @@ class Expiry(ClusterTestCase):
         shown_late, returned, lost_early = [], [], []
         end = max(after + spans[key] for key, (_, after) in written.items()) + 0.5
         kill_at = time.monotonic() + 0.4
-        killed = False
-        while time.monotonic() < end:
+        killed = read_after_end = False
+        while not read_after_end:
+            self.assertLess(time.monotonic(), end + patience(60), "no leader answers")
             if not killed and time.monotonic() > kill_at:
                 leader.kill()
                 killed = True
@@ -42,6 +42,7 @@ class Expiry(ClusterTestCase):
                 continue
             answered = time.monotonic()
             self.assertIsInstance(values, list, values)
+            read_after_end = killed and asked > end
             for key, value in zip(keys, values):
                 before, after = written[key]
                 if value is None:
@@ -55,7 +56,6 @@ class Expiry(ClusterTestCase):
                     shown_late.append((key, asked - after - spans[key]))
             time.sleep(0.005)
         client.close()
-        self.assertTrue(killed)
         self.assertEqual(returned, [], "keys that were gone came back")
         self.assertEqual(shown_late, [], "keys were shown past their time")
         self.assertEqual(lost_early, [], "keys were gone before their time")
@@ -72,7 +72,7 @@ class Expiry(ClusterTestCase):
         self.assertEqual(leader.call("SET", "for-ever", "v"), "OK")
         deadline = leader.call("PEXPIRETIME", "pttl")
         leader.kill()
-        client = LeaderClient(cluster.addresses)
+        client = LeaderClient(cluster.addresses, timeout=patience(20))
         asked = time.monotonic()
         left = client.call("PTTL", "pttl")
         answered = time.monotonic()
@@ -94,18 +94,11 @@ class Expiry(ClusterTestCase):
             connection.call("FLUSHALL")
             connection.pipeline([("SET", f"short:{i}", "v", "PX", "200") for i in range(500)])
             connection.pipeline([("SET", f"long:{i}", "v", "PX", "600000") for i in range(100)])
-        end = time.monotonic() + 10
-        sizes = None
-        while time.monotonic() < end:
-            sizes = []
-            for node in cluster.nodes:
-                with node.connect() as connection:
-                    connection.call("READONLY")
-                    sizes.append(connection.call("DBSIZE"))
-            if sizes == [100] * 3:
-                break
-            time.sleep(0.05)
-        self.assertEqual(sizes, [100] * 3)
+        for node in cluster.nodes:
+            cluster.wait_caught_up(node)
+            with node.connect() as connection:
+                connection.call("READONLY")
+                until(lambda: connection.call("DBSIZE") == 100, 10, f"{node} has only the keys with a long TTL")
 
 
 class HugeTtls(ClusterTestCase):

@@ -1,6 +1,7 @@
 """Commands for operators and tools. A node must answer and behave like a stock Redis."""
 
 import socket
+from time import monotonic
 
 import pytest
 
@@ -175,11 +176,10 @@ class Introspection(BesideRedis):
     def test_a_pause_of_all_holds_back_everything_until_its_time_is_up(self):
         def scenario(server):
             client = server.connect()
-            results = [server.call("CLIENT", "PAUSE", "600")]
-            client.send("PING")
-            return results + [is_silent(client), client.read()]
+            began = monotonic()
+            return [server.call("CLIENT", "PAUSE", "600"), client.call("PING"), monotonic() - began > 0.3]
 
-        self.same(scenario)
+        self.assertEqual(self.same(scenario), ["OK", "PONG", True])
 
     def test_client_list_shows_the_state_of_each_client(self):
         def scenario(server):

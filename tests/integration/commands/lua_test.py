@@ -46,7 +46,7 @@ class Lua(ClusterTestCase):
         def work():
             client = redis.Redis(host=HOST, port=self.leader.port)
             for _ in range(10):
-                with client.lock("lock", timeout=10, sleep=0.002):
+                with client.lock("lock", timeout=600, sleep=0.002):
                     inside.append(1)
                     most.append(len(inside))
                     entered.append(1)
@@ -59,10 +59,11 @@ class Lua(ClusterTestCase):
         for thread in threads:
             thread.join()
         self.assertEqual((max(most), len(entered)), (1, 50))
-        lock = self.client.lock("lock", timeout=0.2)
+        lock = self.client.lock("lock", timeout=600)
         self.assertTrue(lock.acquire())
         self.assertFalse(self.client.lock("lock").acquire(blocking=False))
-        self.assertTrue(lock.extend(10))
+        self.assertTrue(lock.extend(6000))
+        self.assertGreater(self.client.ttl("lock"), 6000)
         self.assertTrue(lock.owned())
         self.client.set("lock", "another's")
         self.assertRaises(redis.exceptions.LockNotOwnedError, lock.release)
@@ -148,10 +149,10 @@ class Lua(ClusterTestCase):
             for number in range(1000):
                 script(keys=["s", "h", "l"], args=[number], client=pipeline)
             pipeline.execute(raise_on_error=False)
-        index = self.leader.raft()["raft_applied_index"]
+        index = int(self.leader.raft()["raft_applied_index"])
         values = set()
         for node in self.cluster.nodes:
-            until(lambda node=node: node.raft()["raft_applied_index"] >= index, 10, "the node has caught up")
+            until(lambda node=node: int(node.raft()["raft_applied_index"]) >= index, 10, "the node has caught up")
             client = redis.Redis(host=HOST, port=node.port)
             self.addCleanup(client.close)
             client.execute_command("READONLY")

@@ -32,7 +32,7 @@ class ExactlyOnce(ClusterTestCase):
             for _ in range(KILLS):
                 leader = self.cluster.wait_leader(agreed=True)
                 applied = int(leader.raft()["raft_applied_index"])
-                until(lambda at=leader, n=applied: int(at.raft()["raft_applied_index"]) > n + 50, 10, "load")
+                until(lambda at=leader, n=applied: int(at.raft()["raft_applied_index"]) > n + 100, 20, "load")
                 leader.kill()
                 self.cluster.wait_leader(besides=leader)
                 leader.start()
@@ -77,9 +77,11 @@ class ExactlyOnce(ClusterTestCase):
         self.assertEqual(self.cluster.call(*call).code, "NOSESSION")
 
     def test_a_session_expires_and_says_so(self):
-        session = self.cluster.call("RAFT.SESSION", "OPEN", "TTL", 1)
-        self.assertIsInstance(self.cluster.call("RAFT.ONCE", session, 1, "INCR", "expiring"), int)
-        time.sleep(1.5)
+        ttl_s = 5  # must outlast a slow sync of OPEN, and cannot be shortened afterwards
+        with self.cluster.wait_leader().connect() as client:
+            session = client.call("RAFT.SESSION", "OPEN", "TTL", ttl_s)
+            self.assertEqual(client.call("RAFT.ONCE", session, 1, "INCR", "expiring"), 1)
+        time.sleep(ttl_s + 0.5)
         reply = self.cluster.call("RAFT.ONCE", session, 1, "INCR", "expiring")
         self.assertIsInstance(reply, ErrorReply)
         self.assertEqual(reply.code, "NOSESSION")

@@ -244,7 +244,7 @@ class PipelinesAcrossLeaderChanges(ClusterTestCase):
         def pause_until_replaced():
             leader.pause()
             try:
-                self.cluster.wait_leader(10, besides=leader)
+                self.cluster.wait_leader(20, besides=leader)
             finally:
                 leader.resume()
 

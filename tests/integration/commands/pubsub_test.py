@@ -21,18 +21,19 @@ class PubSub(ClusterTestCase):
     def listen(self, node, *channels, patterns=(), **options):
         connection = client(node, **options)
         self.addCleanup(connection.close)
-        listener = connection.pubsub(ignore_subscribe_messages=True)
+        listener = connection.pubsub()
         if channels:
             listener.subscribe(*channels)
         if patterns:
             listener.psubscribe(*patterns)
-        numbers = lambda: sum(number for _, number in connection.pubsub_numsub(*channels)) if channels else 1
-        until(lambda: listener.get_message(timeout=0.01) is None and numbers(), 5, "the node knows the subscriber")
+        for _ in (*channels, *patterns):
+            confirmation = until(lambda: listener.get_message(timeout=0.05), 10, "the node confirms the subscription")
+            self.assertIn(confirmation["type"], ("subscribe", "psubscribe"))
         return listener
 
     def messages(self, listener, count):
         found = []
-        until(lambda: self.take(listener, found) >= count, 10, f"{count} messages, of which came {found}")
+        until(lambda: self.take(listener, found) >= count, 10, f"{count} messages, of which came {found}", pause=0)
         return found
 
     @staticmethod
@@ -119,6 +120,7 @@ class PubSub(ClusterTestCase):
 class StoppedSender(ClusterTestCase):
     NODES = 3
 
+    @pytest.mark.timing  # the sender waits only one second for the receiver
     def test_a_node_that_stops_delivers_its_backlog_first(self):
         self.cluster.wait_leader(agreed=True)
         receiver, sender = self.cluster.followers()
@@ -153,14 +155,16 @@ class RemovedMember(ClusterTestCase):
 
 class Listeners(ClusterTestCase):
     NODES = 1
-    FLAGS = ["--timeout=1"]
 
     def test_a_silent_subscriber_stays_until_it_has_too_much_unread(self):
         node = self.cluster.wait_leader()
         with node.connect() as subscriber:
             subscriber.call("SUBSCRIBE", "channel")
-            with node.connect() as idle:
+            with node.connect() as idle, node.connect() as admin:
+                admin.pipeline([("HELLO", 3), ("SUBSCRIBE", "admin")])  # exempts it from the timeout
+                self.assertEqual(admin.call("CONFIG", "SET", "timeout", 1), "OK")
                 self.assertEqual(idle.socket.recv(1), b"")
+                self.assertEqual(admin.call("CONFIG", "SET", "timeout", 0), "OK")
             self.assertEqual(node.call("PUBLISH", "channel", "x"), 1)
             counts = [node.call("PUBLISH", "channel", "x" * 1_000_000) for _ in range(60)]
             self.assertEqual(counts[-1], 0)

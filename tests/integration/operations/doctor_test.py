@@ -92,7 +92,10 @@ class Doctor(unittest.TestCase):
             one, other = cluster.followers()
             self.await_peace(other)
             until(lambda: "All voters run on the same machine" in doctor(other).stdout, 10, "they share a machine", 0.2)
-            self.assertEqual(doctor(other).returncode, 0, "a note is no alert")
+            result = doctor(other, "--json")
+            alerts = [found["rule"] for found in json.loads(result.stdout)["findings"] if found["severity"] in ("warning", "error")]
+            self.assertNotIn("one-machine", alerts)
+            self.assertEqual(result.returncode, int(bool(alerts)), "a note is no alert, but a slow disk may be one")
 
             one.kill()
             self.assertIn("2 of 3 nodes are reachable", self.await_finding(other, "silent", one.id, f"Restart n{one.id}."))

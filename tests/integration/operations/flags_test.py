@@ -383,7 +383,8 @@ class SettingsFile(unittest.TestCase):
             process.send_signal(signal.SIGHUP)
             until(lambda: "maxmemory has changed" in said(), 10, "the file is read again")
             self.assertEqual(settings(), [b"78", b"200", b"68157440"])
-            self.assertIn(f"heartbeat_ms has changed in {self.path}; the new value takes effect after a restart", said())
+            notice = f"heartbeat_ms has changed in {self.path}; the new value takes effect after a restart"
+            until(lambda: notice in said(), 10, notice)
             for mistake, words in (("maxclient = 5", "did you mean maxclients"), ("maxclients = 0", "out of range")):
                 self.write(mistake)
                 process.send_signal(signal.SIGHUP)

@@ -147,10 +147,14 @@ class Http(ClusterTestCase):
         for node in others:
             until(lambda node=node: f"n{killed.id} has not responded" in sentence(node), 10, f"{node} says who is missing")
         leader = self.cluster.wait_leader(agreed=True)
-        events = json.loads(get(others[0], "/api/events?since=0")[1])["events"]
-        self.assertTrue([event for event in events if f"n{leader.id}" in event["text"] and "is the leader in term" in event["text"]])
-        last = events[-1]["time_us"]
-        self.assertEqual(json.loads(get(others[0], f"/api/events?since={last}")[1]), {"events": []})
+
+        def events(since):
+            return json.loads(get(others[0], f"/api/events?since={since}")[1])["events"]
+
+        until(lambda: any(f"n{leader.id}" in one["text"] and "is the leader in term" in one["text"] for one in events(0)), 10, "the event")
+        last = events(0)[-1]["time_us"]
+        # A slow sync may add an event at any time.
+        self.assertEqual([one for one in events(last) if one["time_us"] <= last], [])
 
         told = self.cluster.run_cli("events")
         self.assertEqual(told.returncode, 1, "one of the nodes does not answer")

@@ -9,6 +9,8 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
+import pytest
+
 from tests.harness.cluster import Cluster, Node, patience, until
 
 
@@ -52,6 +54,7 @@ class BlockedOutput(unittest.TestCase):
             self.assertEqual(cluster.call("SET", "k", "v"), "OK")
             until(lambda: cluster.run_cli("doctor").stdout.count("The log output of") == 2, 20, "both findings", pause=0.5)
 
+    @pytest.mark.timing  # the node waits only 1 s for the reader
     def test_a_reader_that_resumes_gets_the_last_lines_of_an_exit_or_a_crash(self):
         for number in (signal.SIGTERM, signal.SIGABRT):
             with self.subTest(number), cluster_with_pipes(1) as cluster:

@@ -329,6 +329,7 @@ class Migrations(MigrationTestCase):
         migrate.wait_for_text("could not connect")
         self.assertEqual(self.ours.call("MGET", "a", "b"), [b"1", b"2"])
 
+    @pytest.mark.timing  # after 1.5 s without a heartbeat, the first one counts as dead
     def test_a_second_migrate_leaves_the_first_one_running(self):
         theirs = self.start_source()
         first = self.migrate().wait_following()
@@ -337,6 +338,7 @@ class Migrations(MigrationTestCase):
         theirs.call("SET", "k", 1)
         first.wait(lambda: self.ours.call("GET", "k"), "the first one goes on")
 
+    @pytest.mark.timing  # after 1.5 s without a heartbeat, the first one counts as dead
     def test_a_second_migrate_leaves_a_waiting_one_running(self):
         theirs = self.start_source("repl-backlog-size 16384\n")
         theirs.call("MSET", "a", 1, "b", 2)

@@ -182,8 +182,10 @@ class FewDescriptors(unittest.TestCase):
         node.at_birth = self.at_birth
         with cluster:
             for connect in (node.connect, lambda: single(node)):
-                clients = [connect() for _ in range(self.CLIENTS)]
-                self.assertEqual([client.call("PING") for client in clients], ["PONG"] * self.CLIENTS)
+                clients = []
+                for _ in range(self.CLIENTS):  # one at a time, so that the node first sees the end of earlier connections
+                    clients.append(connect())
+                    self.assertEqual(clients[-1].call("PING"), "PONG")
                 with connect() as refused:
                     self.assertIn("max number of clients", refused.call("PING"))
                 for client in clients:

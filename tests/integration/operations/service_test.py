@@ -181,6 +181,7 @@ class Service(WithFolder):
         """Returns the lines of the log, after a script has written a hostile one."""
         self.start_and_serve(**more)
         self.call("EVAL", r"redis.log(redis.LOG_WARNING, 'a\n<0>\"b\255')", "0")
+        until(lambda: re.search(b"script: a.*\n", self.log.read_bytes()), 20, "the log's thread has written the line")
         return self.log.read_text(errors="replace").splitlines()
 
     def test_the_journal_gets_priorities(self):

@@ -10,8 +10,8 @@ import sys
 import tempfile
 import unittest
 
-from tests.harness.cluster import BUILD_DIR, CLI, HOST, SCRIPTS, SENTINEL_OFFSET, SERVER, SINGLE_OFFSET, TIME_FACTOR, patience
-from tests.harness.cluster import Cluster, die_with_parent, free_port_base, until
+from tests.harness.cluster import BUILD_DIR, CLI, HOST, SCRIPTS, SENTINEL_OFFSET, SERVER, SINGLE_OFFSET, patience
+from tests.harness.cluster import Cluster, die_with_parent, free_port_base, timeout_flags, until
 from tests.harness.wire import Connection
 
 # A server whose main thread exits first. The last thread of a real server needs this time to free a large dataset.
@@ -83,7 +83,7 @@ class Scripts(unittest.TestCase):
             self.assertEqual(int(client.call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster")[1]), single)
 
     def test_a_cluster_starts_serves_stops_and_keeps_its_data(self):
-        code, out, err = self.start()
+        code, out, err = self.start("--", *timeout_flags())
         self.assertEqual((code, err), (0, ""), out)
         for i in range(5):
             self.assertIn(f"{HOST}:{self.port + i}", out)
@@ -111,7 +111,7 @@ class Scripts(unittest.TestCase):
             self.assertFalse(self.runs(pid))
         self.assertEqual(self.pids(), [])
 
-        code, out, err = self.start()
+        code, out, err = self.start("--", *timeout_flags())
         self.assertEqual((code, err), (0, ""), out)
         with Connection((HOST, self.port)) as first:
             self.assertEqual(first.call("GET", "x"), b"42")
@@ -121,7 +121,7 @@ class Scripts(unittest.TestCase):
     def test_each_node_has_a_standalone_port_unless_it_is_in_use(self):
         single = self.port + SINGLE_OFFSET
         with socket.create_server((HOST, single + 1)):
-            code, out, err = self.start("--nodes", 3, "--standalone", single)
+            code, out, err = self.start("--nodes", 3, "--standalone", single, "--", *timeout_flags())
         self.assertEqual((code, err), (0, ""), out)
         self.assertIn(f"Port {single + 1} is in use; starting node 2 without it", out)
         self.assertIn(f"Connect with redis-cli -p {single}\n", out)
@@ -170,7 +170,7 @@ class Scripts(unittest.TestCase):
         file = os.path.join(self.folder.name, "password")
         with open(file, "w") as out:
             out.write('back\\slash "and quote"\r\n')
-        code, out, err = self.start("--nodes", 3, "--", f"--requirepass_file={file}")
+        code, out, err = self.start("--nodes", 3, "--", *timeout_flags(), f"--requirepass_file={file}")
         self.assertEqual((code, err), (0, ""), out)
         self.assertEqual(sum(" follower " in line for line in out.splitlines()), 2, out)
         with Connection((HOST, self.port)) as stranger:
@@ -191,7 +191,7 @@ class Scripts(unittest.TestCase):
             self.assertEqual(self.stop()[0], 0)
 
     def test_the_flags_of_a_rolling_restart_are_not_lost_in_silence(self):
-        self.assertEqual(self.start("--nodes", 3)[0], 0)
+        self.assertEqual(self.start("--nodes", 3, "--", *timeout_flags())[0], 0)
         code, out, err = self.script("rolling_restart.sh", "--dir", self.dir, "--", "--maxclients=123")
         self.assertEqual((code, err), (0, ""), out)
         first = self.pids()[0]
@@ -201,7 +201,7 @@ class Scripts(unittest.TestCase):
         with Connection((HOST, self.port)) as connection:
             self.assertEqual(connection.call("CONFIG", "GET", "maxclients"), [b"maxclients", b"123"])
         self.assertEqual(self.stop()[0], 0)
-        self.assertIn("no longer set: --maxclients=123", self.start()[1])
+        self.assertIn("no longer set: --maxclients=123", self.start("--", *timeout_flags())[1])
 
     def test_the_log_of_a_node_that_exits_at_start_is_shown(self):
         code, out, err = self.start("--nodes", 3, "--", "--no_such_flag")
@@ -267,7 +267,7 @@ class Scripts(unittest.TestCase):
         self.assertFalse(self.runs(own))
 
     def test_start_restarts_only_the_nodes_that_are_down(self):
-        self.assertEqual(self.start("--nodes", 3, "--", "--maxclients=77")[0], 0)
+        self.assertEqual(self.start("--nodes", 3, "--", *timeout_flags(), "--maxclients=77")[0], 0)
         one, two, three = self.pids()
         os.kill(two, signal.SIGKILL)
         until(lambda: not self.runs(two), 10, "node 2 has ended")
@@ -280,7 +280,7 @@ class Scripts(unittest.TestCase):
             self.assertEqual(connection.call("CONFIG", "GET", "maxclients"), [b"maxclients", b"77"])
 
     def test_start_follows_the_current_membership(self):
-        self.assertEqual(self.start("--nodes", 3)[0], 0)
+        self.assertEqual(self.start("--nodes", 3, "--", *timeout_flags())[0], 0)
         nodes = f"{HOST}:{self.port}"
         with Connection((HOST, self.port)) as connection:
             info = connection.call("INFO", "raft").decode()
@@ -290,7 +290,7 @@ class Scripts(unittest.TestCase):
         os.mkdir(home)
         by_hand = subprocess.Popen(
             [SERVER, "--join", "--node_id", "6", "--listen", f"{HOST}:{self.port + 4}", "--shard_id", shard_id,
-             "--cluster_secret_file", "../cluster.secret", "--data_dir", "data"],
+             "--cluster_secret_file", "../cluster.secret", "--data_dir", "data", *timeout_flags()],
             cwd=home, stderr=subprocess.DEVNULL, preexec_fn=die_with_parent,
         )  # fmt: skip
         self.addCleanup(by_hand.kill)
@@ -307,7 +307,7 @@ class Scripts(unittest.TestCase):
             if not known:  # as after a power failure
                 self.assertEqual(self.stop()[0], 0)
                 os.remove(os.path.join(self.dir, "members"))
-            code, out, err = self.script("start_cluster.sh", "--dir", self.dir)
+            code, out, err = self.script("start_cluster.sh", "--dir", self.dir, "--", *timeout_flags())
             self.assertEqual((code, err), (0, ""), out)
             self.assertIn("3 of 3 members up", out)
             self.assertIn(f"n6    {HOST}:{self.port + 4}", out)
@@ -321,7 +321,7 @@ class Scripts(unittest.TestCase):
             self.assertEqual([int(log.split("-")[0]) for log in (before, after)], [1, int(snapshot) - kept + 1], out)
 
     def test_the_demo_shows_a_cluster_and_cleans_up(self):
-        code, out, err = self.script("demo.sh", "--port", self.port, "--dir", self.dir)
+        code, out, err = self.script("demo.sh", "--port", self.port, "--dir", self.dir, "--", *timeout_flags())
         self.assertEqual((code, err), (0, ""), out)
         self.assertIn("active", out)
         self.assertIn("writes=", out)
@@ -329,7 +329,7 @@ class Scripts(unittest.TestCase):
         self.assertEqual(self.pids(), [])
 
     def test_the_demo_passes_flags_on(self):
-        code, out, err = self.script("demo.sh", "--port", self.port, "--dir", self.dir, "--", "--log_tail_entries=3")
+        code, out, err = self.script("demo.sh", "--port", self.port, "--dir", self.dir, "--", *timeout_flags(), "--log_tail_entries=3")
         self.assertEqual((code, err), (0, ""), out)
         self.assert_compacted(out, kept=3)
         self.assertEqual(self.pids(), [])
@@ -342,7 +342,7 @@ class Scripts(unittest.TestCase):
         self.assertEqual(self.stop()[0], 0)
 
     def test_the_demo_uses_a_cluster_that_runs(self):
-        self.assertEqual(self.start()[0], 0)
+        self.assertEqual(self.start("--", *timeout_flags())[0], 0)
         code, out, err = self.script("demo.sh", "--dir", self.dir)
         self.assertEqual((code, err), (0, ""), out)
         self.assert_compacted(out, kept=10)
@@ -384,8 +384,7 @@ class CommandLineClient(unittest.TestCase):
         with Cluster(3) as cluster:
             leader = cluster.wait_leader()
             leader.kill()
-            # With a sanitizer the election timeout is longer, too.
-            put = cluster.run_cli("put", "--key", "after", "--value", "kill", "--timeout_ms", f"{5000 * TIME_FACTOR:.0f}")
+            put = cluster.run_cli("put", "--key", "after", "--value", "kill", "--timeout_ms", f"{1000 * patience(20):.0f}")
             self.assertEqual(put.returncode, 0, put)
             self.assertEqual(cluster.call("GET", "after"), b"kill")
             cluster.wait_leader().kill()

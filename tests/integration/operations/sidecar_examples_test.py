@@ -57,8 +57,10 @@ class Readme(Example):
             return count_in((self.home / "run/replies").read_text())
 
         killed_after = self.enterContext(concurrent.futures.ThreadPoolExecutor()).submit(replies_at_the_kill)
+        # On a busy machine, the first reply may take longer than the example sleeps before the kill.
+        sleep = 'sleep() { command sleep "$1"; for _ in {1..300}; do [ -s run/replies ] || command sleep 0.1; done; }\n'
         for command, output in steps:
-            done = subprocess.run(["bash", "-c", command], cwd=self.home, capture_output=True, text=True, timeout=patience(150))
+            done = subprocess.run(["bash", "-c", sleep + command], cwd=self.home, capture_output=True, text=True, timeout=patience(150))
             self.assertEqual((done.returncode, done.stdout, done.stderr), (0, output, ""), command)
         self.assertIn(killed_after.result(), range(1, 10_000), "the leader was not killed during the run")
 
@@ -104,7 +106,7 @@ class Deployments(Example):
         unit, variables = (dict(re.findall(r"^(\w+)=(.*)", self.read(f"packaging/{name}"), re.MULTILINE)) for name in ("raftkv-proxy.service", "proxy.env"))
         command = ["sh", "-c", "exec " + unit["ExecStart"]]
         self.start_proxy(command, variables)
-        self.assertEqual(self.proxy.get("/readyz")[0], 200)
+        until(lambda: self.proxy.get("/readyz")[0] == 200, 20, "the proxy is ready")
         self.count_across_a_crash(f"redis-cli -p {self.proxy.port} --user app -r -1 -i 0.1 INCR app:n".split(), {"REDISCLI_AUTH": "PASSWORD"})
         self.assertEqual(self.proxy.terminate(), 0)
         mistyped = subprocess.run(command, env=ENVIRONMENT | variables | {"FLAGS": "--bogus"}, capture_output=True)

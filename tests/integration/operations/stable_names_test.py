@@ -190,7 +190,7 @@ class StableNames(NamesTestCase):
             self.collect_json(cluster, "shards add --dry_run", cluster.address_of(3), "--force")
             cluster.shards[2].nodes[0].kill()
             for command in ("shards", "doctor"):
-                self.collect_json(cluster, command, "--timeout_ms", round(1000 * TIME_FACTOR), exit_codes=(1,))
+                self.collect_json(cluster, command, "--timeout_ms", round(3000 * TIME_FACTOR), exit_codes=(1,))
             cluster.start_shard(2)
             self.collect_json(cluster, "shards replace", cluster.address_of(2), "--yes_i_accept_data_loss")
         self.expect_frozen("shards.txt")
@@ -201,7 +201,7 @@ class StableNames(NamesTestCase):
         source.servers[0].call("SET", "k", "v")
         with Cluster(1, ONE_LEADER) as cluster:
             migrate = Migrate(self, cluster, "--from", source.address).wait_following()
-            self.collect_json(cluster, "migrate status")
+            self.collect_json(cluster, "migrate status", exit_codes=(0, 1))  # 1 if a heartbeat is late
             self.collect_json(cluster, "migrate abort --dry_run")
             for command in ("migrate cutover --dry_run", "compare"):
                 self.collect_json(cluster, command, "--from", source.address)

@@ -92,8 +92,8 @@ class Parts(ChangesTestCase):
         self.assertEqual(self.column("slots"), QUARTERS)
 
         self.cluster.shards[2].nodes[0].kill()
-        self.assert_fails("shard 2", "changes", "create", "other", "--parts=4", "--timeout_ms=2000")
-        self.assertIn("changes:{3}", self.assert_fails("shard 2", "changes", "list", "--timeout_ms=2000").stdout)
+        self.assert_fails("shard 2", "changes", "create", "other", "--parts=4", "--timeout_ms=3000")
+        self.assertIn("changes:{3}", self.assert_fails("shard 2", "changes", "list", "--timeout_ms=3000").stdout)
         self.assertEqual(shard_state(first)["keys"], 2)
 
     def test_readers_and_groups_miss_nothing_while_parts_move_under_writes(self):

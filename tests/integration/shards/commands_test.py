@@ -80,7 +80,7 @@ class TwoShards(unittest.TestCase):
             self.assertEqual([one["healthy"] for one in self.json("status", code=1)["shards"]], [True, False])
             self.cli("status", "--shard=1")
             self.cli("put", self.sharded.key_of(1), "v")
-            last = self.json("upgrade", "finish", "--timeout_ms=1000", code=1)["shards"][-1]
+            last = self.json("upgrade", "finish", "--timeout_ms=3000", code=1)["shards"][-1]
             self.assertIn("skipped, because shard 2 cannot finish the upgrade", last["error"])
         finally:
             self.nodes[2].start()

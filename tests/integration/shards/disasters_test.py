@@ -216,7 +216,7 @@ class Losses(FilesTestCase):
         kept = self.sharded.run_cli("backup", "--to", self.archive, "--keep=1s", "--shard=3")
         self.assertIn("while slots are moving between shards", kept.stderr)
         for command in (["shards"], ["shards", "rebalance"]):
-            self.assertRegex(self.sharded.run_cli(*command, "--timeout_ms=2000").stderr, "served by no shard|have no owner")
+            self.assertRegex(self.sharded.run_cli(*command, "--timeout_ms=3000").stderr, "served by no shard|have no owner")
         firewall.block()
         self.sharded.change("remove", 3)
         source.nodes[0].kill()
@@ -262,8 +262,8 @@ class OneView(FilesTestCase):
             node = self.shards[number].nodes[0]
             until(lambda node=node: status(node)["findings"][0]["rule"] == "shard-silent", 20, f"{node} misses shard 3", pause=0.1)
         until(lambda: all(shard["problem"] for shard in status(node)["shards"][:2]), 10, "both summaries name it", pause=0.1)
-        healthy = re.findall(r'shard_healthy\{other="(\d)".*\} (\d)', fetch(node, "/metrics")[1])
-        self.assertEqual(dict(healthy), {"1": "1", "2": "1", "3": "0"})
+        healthy = re.compile(r'shard_healthy\{other="(\d)".*\} (\d)')
+        until(lambda: dict(healthy.findall(fetch(node, "/metrics")[1])) == {"1": "1", "2": "1", "3": "0"}, 20, "the metric", pause=0.1)
 
     def test_a_shard_without_the_backup_of_the_others_is_a_warning_everywhere(self):
         self.start(1)

@@ -46,7 +46,7 @@ class IntoTwoShards(unittest.TestCase):
         migrate = self.migrate(source, "resuming the migration")
         for i in range(200):
             source.server_of(f"spread{i}").call("INCR", f"spread{i}")
-        status = json.loads(cli(self.first, "migrate", "status", "--json"))
+        status = json.loads(self.first.run_cli("migrate", "status", "--json").stdout)  # exits with 1 if a heartbeat is late
         self.assertEqual([(shard["shard"], shard["following"]) for shard in status["shards"]], [(1, True), (2, True)])
         self.assertEqual(self.second.wait_leader().call("SET", "{a}", 1).code, "READONLY")
         cli(self.first, "migrate", "cutover", "--wait_ms", "60000")

@@ -12,7 +12,7 @@ from tests.harness.wire import Connection, ErrorReply
 
 pytestmark = pytest.mark.long
 
-SHORT_TIMEOUT = f"--timeout_ms={round(2000 * TIME_FACTOR)}"
+SHORT_TIMEOUT = f"--timeout_ms={round(3000 * TIME_FACTOR)}"
 LIBRARY = "#!lua name=greetings\nredis.register_function('greet', function() return 'hello' end)"
 
 

@@ -50,7 +50,7 @@ class Procedures(unittest.TestCase):
     def test_the_addresses_of_all_shards_change(self):
         self.start()
         self.change_addresses(1, 2)
-        self.assertIn("shards create", self.sharded.run_cli("doctor", "--timeout_ms=500").stdout)
+        self.assertIn("shards create", self.sharded.run_cli("doctor").stdout)
         self.sharded.create()
         self.assertEqual(moved_to(self.shards[1].nodes[0].call("GET", self.keys[1])), self.shards[2].nodes[0].address)
         self.assert_all_is_well()

@@ -8,6 +8,8 @@ import time
 import unittest
 from unittest import mock
 
+import pytest
+
 from tests.harness.cluster import SANITIZED, until
 from tests.harness.shards import SLOTS, Mover, grant_token, shard_state
 from tests.integration.cluster.clock_test import NodeWithClock
@@ -94,6 +96,7 @@ class Failures(ReshardingTestCase):
         self.assertEqual((replaced.returncode, mover.exit_code()), (0, 1), replaced.stderr)
         self.assertEqual((self.facts("keys"), self.facts("slot_count")), ([100, 0], [SLOTS, 0]))
 
+    @pytest.mark.timing  # after 1.5 s without a heartbeat, the first one counts as dead
     def test_a_second_mover_is_refused_while_the_first_waits_for_its_snapshot(self):
         self.start("--snapshot_write_bytes=64KiB")
         self.fill("{b}", 500, 100_000)

@@ -116,7 +116,8 @@ class Continuous(Case):
         with Cluster(1, SHORT_LOG) as cluster, Archiver(cluster, self.archive) as archiver:
             node = cluster.nodes[0]
             self.assertIn("another backup is writing", self.backup(cluster)["error"])
-            self.assertRegex(cluster.run_cli("events").stdout, r"User default at \S+ read the log for a backup, starting at index \d+")
+            event = r"User default at \S+ read the log for a backup, starting at index \d+"
+            until(lambda: re.search(event, cluster.run_cli("events").stdout), 20, "the archiver reads the log", 0.2)
             archiver.process.send_signal(signal.SIGSTOP)
             cut_log(node)
             archiver.process.send_signal(signal.SIGCONT)

@@ -246,7 +246,7 @@ class DamagedLog(unittest.TestCase):
         """Until the repair has ended, the node must return the written values, or say that it does not have them
         yet."""
         answers = 0
-        end = time.monotonic() + 20 * TIME_FACTOR
+        end = time.monotonic() + patience(20)
         while True:
             repaired = node.raft()["raft_repairing"] == "0"
             with node.connect() as connection:

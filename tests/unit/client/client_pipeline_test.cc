@@ -11,10 +11,6 @@ using namespace std::chrono_literals;
 using ::testing::HasSubstr;
 using Kind = ErrorCode;
 
-ClientOptions pipeline_options() {
-  return {.command_timeout = 3000ms, .connect_timeout = 100ms, .attempt_timeout = 300ms};
-}
-
 std::vector<Command> numbered(size_t count, Retry retry) {
   std::vector<Command> commands;
   for (size_t i = 0; i < count; ++i) {
@@ -46,7 +42,7 @@ void expect_echoed(const std::vector<Result<Reply>>& results, size_t first, size
 
 TEST(ClientPipeline, GivesOneResultEachInOrder) {
   FakeNode node(echo);
-  ClusterClient client({node.address()}, pipeline_options());
+  ClusterClient client({node.address()}, kPatient);
   const auto commands = numbered(1000, Retry::kUnsafe);
   const auto results = client.pipeline(commands);
   ASSERT_EQ(results.size(), 1000U);
@@ -56,13 +52,13 @@ TEST(ClientPipeline, GivesOneResultEachInOrder) {
 
 TEST(ClientPipeline, WithoutCommandsHasNoResults) {
   const ClosedPort nobody;
-  ClusterClient client({nobody.address()}, pipeline_options());
+  ClusterClient client({nobody.address()}, kPatient);
   EXPECT_TRUE(client.pipeline({}).empty());
 }
 
 TEST(ClientPipeline, AnErrorBelongsToItsOwnCommand) {
   FakeNode node([](const Args& args) { return args[1] == "3" ? text("-ERR three") : echo(args); });
-  ClusterClient client({node.address()}, pipeline_options());
+  ClusterClient client({node.address()}, kPatient);
   const auto results = client.pipeline(numbered(5, Retry::kUnsafe));
   expect_echoed(results, 0, 3);
   ASSERT_FALSE(results[3]);
@@ -73,7 +69,7 @@ TEST(ClientPipeline, AnErrorBelongsToItsOwnCommand) {
 TEST(ClientPipeline, AcrossALeaderChangeEveryCommandIsDoneOnceAndInOrder) {
   FakeNode next(echo);
   FakeNode first(echo_then(40, moved_to(next.address())));
-  ClusterClient client({first.address()}, pipeline_options());
+  ClusterClient client({first.address()}, kPatient);
   const auto results = client.pipeline(numbered(100, Retry::kUnsafe));
   expect_echoed(results, 0, 100);
   const auto requests = next.requests();
@@ -84,7 +80,7 @@ TEST(ClientPipeline, AcrossALeaderChangeEveryCommandIsDoneOnceAndInOrder) {
 TEST(ClientPipeline, ALostConnectionLeavesTheRestUnknownAndSendsNoneOfItAgain) {
   FakeNode next(echo);
   FakeNode first(echo_then(40, hang_up()));
-  ClusterClient client({first.address(), next.address()}, pipeline_options());
+  ClusterClient client({first.address(), next.address()}, kPatient);
   const auto results = client.pipeline(numbered(100, Retry::kUnsafe));
   expect_echoed(results, 0, 40);
   for (size_t i = 40; i < 100; ++i) {
@@ -97,7 +93,7 @@ TEST(ClientPipeline, ALostConnectionLeavesTheRestUnknownAndSendsNoneOfItAgain) {
 TEST(ClientPipeline, IdempotentCommandsSurviveALostConnection) {
   FakeNode next(echo);
   FakeNode first(echo_then(40, hang_up()));
-  ClusterClient client({first.address(), next.address()}, pipeline_options());
+  ClusterClient client({first.address(), next.address()}, kPatient);
   expect_echoed(client.pipeline(numbered(100, Retry::kSafe)), 0, 100);
   EXPECT_EQ(next.requests().size(), 60U);
 }
@@ -110,7 +106,7 @@ TEST(ClientPipeline, EachCommandGetsItsTrueOutcomeWhenTheLeaderStepsDown) {
     if (n < 20) return text("-UNKNOWN leadership was lost");
     return moved_to(next.address());
   });
-  ClusterClient client({first.address()}, pipeline_options());
+  ClusterClient client({first.address()}, kPatient);
   const auto results = client.pipeline(numbered(30, Retry::kUnsafe));
   expect_echoed(results, 0, 10);
   for (size_t i = 10; i < 20; ++i) {
@@ -126,7 +122,7 @@ TEST(ClientPipeline, EachCommandIsRepeatedByItsOwnRule) {
   FakeNode node([first = true](const Args& args) mutable {
     return std::exchange(first, false) ? hang_up() : echo(args);
   });
-  ClusterClient client({node.address()}, pipeline_options());
+  ClusterClient client({node.address()}, kPatient);
   std::vector<Command> commands = numbered(3, Retry::kUnsafe);
   commands[0].retry = Retry::kRead;
   commands[2].retry = Retry::kSafe;

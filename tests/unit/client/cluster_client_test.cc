@@ -50,7 +50,7 @@ Result<Reply> timed(std::chrono::milliseconds limit,
 TEST(ClusterClient, GivesTheReplyAsAValue) {
   FakeNode node(in_turn({text(":-5"), bulk("a\r\nb"), text("$-1"), text("*-1"),
                          text("*3\r\n:1\r\n$1\r\nx\r\n-ERR inside")}));
-  ClusterClient client({node.address()}, quick());
+  ClusterClient client({node.address()}, kPatient);
   EXPECT_EQ(client.command({"INCR", "k"}, Retry::kUnsafe)->integer, -5);
   EXPECT_EQ(client.command({"GET", "k"}, Retry::kRead)->text, "a\r\nb");
   EXPECT_TRUE(client.command({"GET", "k"}, Retry::kRead)->is_nil());
@@ -63,7 +63,7 @@ TEST(ClusterClient, GivesTheReplyAsAValue) {
 
 TEST(ClusterClient, SendsArgumentsBinarySafe) {
   FakeNode node(always_ok);
-  ClusterClient client({node.address()}, quick());
+  ClusterClient client({node.address()}, kPatient);
   const Args args = {"SET", "", std::string("a\0\r\n$3", 6)};
   ASSERT_TRUE(client.command(args, Retry::kSafe));
   EXPECT_THAT(node.requests(), ElementsAre(args));
@@ -72,7 +72,7 @@ TEST(ClusterClient, SendsArgumentsBinarySafe) {
 TEST(ClusterClientRedirect, FollowsAMoveToANodeThatIsNotInTheList) {
   FakeNode leader(always_ok);
   FakeNode follower([&](const Args&) { return moved_to(leader.address()); });
-  ClusterClient client({follower.address()}, quick());
+  ClusterClient client({follower.address()}, kPatient);
   EXPECT_TRUE(client.command({"INCR", "k"}, Retry::kUnsafe));
   EXPECT_EQ(client.leader(), leader.address());
 }
@@ -80,7 +80,7 @@ TEST(ClusterClientRedirect, FollowsAMoveToANodeThatIsNotInTheList) {
 TEST(ClusterClientRedirect, AsksTheLeaderDirectlyTheNextTime) {
   FakeNode leader(always_ok);
   FakeNode follower([&](const Args&) { return moved_to(leader.address()); });
-  ClusterClient client({follower.address(), leader.address()}, quick());
+  ClusterClient client({follower.address(), leader.address()}, kPatient);
   for (int i = 0; i < 5; ++i) EXPECT_TRUE(client.command({"SET", "k", "v"}, Retry::kSafe));
   EXPECT_EQ(follower.requests().size(), 1U);
   EXPECT_EQ(leader.requests().size(), 5U);
@@ -91,7 +91,7 @@ TEST(ClusterClientRedirect, AMoveWithoutAHostMeansTheHostThatAnswered) {
   FakeNode leader(always_ok);
   FakeNode follower(
       [&](const Args&) { return text("-MOVED 1 :" + std::to_string(leader.address().port)); });
-  ClusterClient client({follower.address()}, quick());
+  ClusterClient client({follower.address()}, kPatient);
   EXPECT_TRUE(client.command({"SET", "k", "v"}, Retry::kSafe));
 }
 
@@ -118,14 +118,14 @@ TEST(ClusterClientRedirect, ANodeThatPointsAtItselfIsAskedWithPausesUntilTheDead
 
 TEST(ClusterClientRedirect, AMoveToNowhereIsNotFollowed) {
   FakeNode node(in_turn({text("-MOVED 1 ?:0"), text("-MOVED"), ok()}));
-  ClusterClient client({node.address()}, quick());
+  ClusterClient client({node.address()}, kPatient);
   EXPECT_TRUE(client.command({"INCR", "k"}, Retry::kUnsafe));
 }
 
 TEST(ClusterClientRedirect, FollowsALeaderThatChangesAgainAndAgain) {
   FakeNode one(always_ok);
   FakeNode two([&](const Args&) { return moved_to(one.address()); });
-  ClusterClient client({one.address(), two.address()}, quick());
+  ClusterClient client({one.address(), two.address()}, kPatient);
   for (int i = 0; i < 6; ++i) {
     FakeNode& leader = i % 2 == 0 ? one : two;
     FakeNode& other = i % 2 == 0 ? two : one;
@@ -175,7 +175,7 @@ class RefusedForNow : public ::testing::TestWithParam<std::string> {};
 
 TEST_P(RefusedForNow, IsSentAgainEvenIfItMayNotBeDoneTwice) {
   FakeNode node(in_turn({text(GetParam()), text(GetParam()), text(":1")}));
-  ClusterClient client({node.address()}, quick());
+  ClusterClient client({node.address()}, kPatient);
   const Result<Reply> result = client.command({"INCR", "k"}, Retry::kUnsafe);
   ASSERT_TRUE(result) << result.error().text;
   EXPECT_EQ(result->integer, 1);
@@ -204,7 +204,7 @@ TEST(ClusterClient, AnAttemptThatTheDeadlineCutsShortDoesNotHideTheNodesError) {
 
 TEST(ClusterClient, APermanentErrorIsNotRetried) {
   FakeNode node(in_turn({text("-WRONGTYPE Operation against a key"), ok()}));
-  ClusterClient client({node.address()}, quick());
+  ClusterClient client({node.address()}, kPatient);
   const Result<Reply> result = client.command({"INCR", "k"}, Retry::kSafe);
   expect_error(result, ErrorCode::kErrorReply, "WRONGTYPE Operation against a key");
   EXPECT_EQ(node.requests().size(), 1U);
@@ -212,7 +212,7 @@ TEST(ClusterClient, APermanentErrorIsNotRetried) {
 
 TEST(ClusterClientUnknown, AnUnknownOutcomeIsReportedAndNotRepeatedByItself) {
   FakeNode node(in_turn({text("-UNKNOWN leadership was lost"), text(":1")}));
-  ClusterClient client({node.address()}, quick());
+  ClusterClient client({node.address()}, kPatient);
   const Result<Reply> result = client.command({"INCR", "k"}, Retry::kUnsafe);
   expect_error(result, ErrorCode::kOutcomeUnknown, "UNKNOWN leadership was lost");
   EXPECT_EQ(node.requests().size(), 1U);
@@ -221,7 +221,7 @@ TEST(ClusterClientUnknown, AnUnknownOutcomeIsReportedAndNotRepeatedByItself) {
 TEST(ClusterClientUnknown, AnIdempotentCommandIsRetried) {
   for (const Retry retry : {Retry::kSafe, Retry::kRead}) {
     FakeNode node(in_turn({text("-UNKNOWN leadership was lost"), hang_up(), ok()}));
-    ClusterClient client({node.address()}, quick());
+    ClusterClient client({node.address()}, kPatient);
     EXPECT_TRUE(client.command({"SET", "k", "v"}, retry));
     EXPECT_EQ(node.requests().size(), 3U);
   }
@@ -229,7 +229,7 @@ TEST(ClusterClientUnknown, AnIdempotentCommandIsRetried) {
 
 TEST(ClusterClientUnknown, AConnectionLostAfterSendingLeavesTheOutcomeUnknown) {
   FakeNode node(in_turn({hang_up(), text(":1")}));
-  ClusterClient client({node.address()}, quick());
+  ClusterClient client({node.address()}, kPatient);
   const Result<Reply> result = client.command({"INCR", "k"}, Retry::kUnsafe);
   expect_error(result, ErrorCode::kOutcomeUnknown, "the command was sent, but");
   EXPECT_EQ(node.requests().size(), 1U);
@@ -237,7 +237,7 @@ TEST(ClusterClientUnknown, AConnectionLostAfterSendingLeavesTheOutcomeUnknown) {
 
 TEST(ClusterClientUnknown, HalfAReplyLeavesTheOutcomeUnknown) {
   FakeNode node(in_turn({{.bytes = "$5\r\nab", .close = true}, text(":1")}));
-  ClusterClient client({node.address()}, quick());
+  ClusterClient client({node.address()}, kPatient);
   expect_error(client.command({"GETDEL", "k"}, Retry::kUnsafe), ErrorCode::kOutcomeUnknown,
                "closed");
   EXPECT_EQ(node.requests().size(), 1U);
@@ -245,7 +245,7 @@ TEST(ClusterClientUnknown, HalfAReplyLeavesTheOutcomeUnknown) {
 
 TEST(ClusterClientUnknown, WhatIsNotRedisLeavesTheOutcomeUnknown) {
   FakeNode node(in_turn({text("HTTP/1.1 400 Bad Request")}));
-  ClusterClient client({node.address()}, quick());
+  ClusterClient client({node.address()}, kPatient);
   expect_error(client.command({"INCR", "k"}, Retry::kUnsafe), ErrorCode::kOutcomeUnknown,
                "not valid Redis protocol");
 }
@@ -323,7 +323,7 @@ TEST(ClusterClientDeadline, AnAnswerThatComesTooLateIsNotTakenForTheNextCommands
 
 TEST(ClusterClient, AConnectionClosedWhileIdleIsReplacedBeforeAnythingIsSent) {
   FakeNode node(in_turn({{.bytes = ":1\r\n", .close = true}}));
-  ClusterClient client({node.address()}, quick());
+  ClusterClient client({node.address()}, kPatient);
   for (size_t i = 1; i <= 5; ++i) {
     ASSERT_TRUE(client.command({"INCR", "k"}, Retry::kUnsafe)) << i;
     // A command that is sent before the close arrives would rightly end as unknown.

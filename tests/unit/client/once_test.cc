@@ -74,7 +74,7 @@ std::vector<Args> once_requests(const FakeNode& node) {
 TEST(ClusterClientOnce, OpensASessionWithTheFirstWriteAndNumbersAll) {
   Servers servers;
   FakeNode node([&](const Args& args) { return servers.lead(args); });
-  ClusterClient client({node.address()}, quick());
+  ClusterClient client({node.address()}, kPatient);
   (void)client.command({"GET", "k"}, Retry::kRead);
   EXPECT_EQ(servers.sessions(), 0u);
   for (int64_t i = 2; i < 5; ++i) EXPECT_EQ(client.command(incr("k"))->integer, i);
@@ -92,7 +92,7 @@ TEST(ClusterClientOnce, ALostAnswerIsAskedForUnderTheSameNumber) {
     const Answer answer = servers.lead(args);
     return is_once(args) && !std::exchange(lost, true) ? hang_up() : answer;
   });
-  ClusterClient client({node.address()}, quick());
+  ClusterClient client({node.address()}, kPatient);
   const Result<Reply> result = client.command(incr("k"));
   ASSERT_TRUE(result) << result.error().text;
   EXPECT_EQ(result->integer, 1);
@@ -107,7 +107,7 @@ TEST(ClusterClientOnce, AnUnknownOutcomeIsClearedUpAtTheNextLeader) {
     const Answer answer = servers.lead(args);
     return is_once(args) ? text("-UNKNOWN leadership was lost") : answer;
   });
-  ClusterClient client({deposed.address(), next.address()}, quick());
+  ClusterClient client({deposed.address(), next.address()}, kPatient);
   const Result<Reply> result = client.command(incr("k"));
   ASSERT_TRUE(result) << result.error().text;
   EXPECT_EQ(result->integer, 1);
@@ -134,7 +134,7 @@ TEST(ClusterClientOnce, APipelineIsRepeatedAsAWholeAndEachPartIsDoneOnce) {
     const Answer answer = servers.lead(args);
     return is_once(args) && ++seen == 3 ? hang_up() : answer;
   });
-  ClusterClient client({node.address()}, quick());
+  ClusterClient client({node.address()}, kPatient);
   const std::vector<Command> commands(5, incr("k"));
   const std::vector<Result<Reply>> results = client.pipeline(commands);
   for (size_t i = 0; i < results.size(); ++i) {
@@ -150,7 +150,7 @@ TEST(ClusterClientOnce, APipelineIsRepeatedAsAWholeAndEachPartIsDoneOnce) {
 TEST(ClusterClientOnce, WritesInFlightAreLimitedByTheServersReplyCache) {
   Servers servers;
   FakeNode node([&](const Args& args) { return servers.lead(args); });
-  ClusterClient client({node.address()}, quick(20'000ms));
+  ClusterClient client({node.address()}, kPatient);
   const std::vector<Command> commands(1200, incr("k"));
   const std::vector<Result<Reply>> results = client.pipeline(commands);
   EXPECT_TRUE(
@@ -164,7 +164,7 @@ TEST(ClusterClientOnce, WritesInFlightAreLimitedByTheServersReplyCache) {
 TEST(ClusterClientOnce, ASessionThatExpiredBetweenCommandsIsReplaced) {
   Servers servers;
   FakeNode node([&](const Args& args) { return servers.lead(args); });
-  ClusterClient client({node.address()}, quick());
+  ClusterClient client({node.address()}, kPatient);
   EXPECT_EQ(client.command(incr("k"))->integer, 1);
   servers.forget_sessions();
   EXPECT_EQ(client.command(incr("k"))->integer, 2);
@@ -179,7 +179,7 @@ TEST(ClusterClientOnce, ASessionThatExpiredBehindALostAnswerLeavesTheOutcomeUnkn
     servers.forget_sessions();
     return answer.bytes.starts_with(":") ? hang_up() : answer;
   });
-  ClusterClient client({node.address()}, quick());
+  ClusterClient client({node.address()}, kPatient);
   const Result<Reply> result = client.command(incr("k"));
   ASSERT_FALSE(result);
   EXPECT_EQ(result.error().code, ErrorCode::kOutcomeUnknown);
@@ -191,7 +191,7 @@ TEST(ClusterClientOnce, AReplyThatIsNoLongerKeptIsSaidToBeLostAndNotRepeated) {
   FakeNode node([](const Args& args) {
     return is_once(args) ? text("-REPLYGONE command 1 was executed") : text(":1");
   });
-  ClusterClient client({node.address()}, quick());
+  ClusterClient client({node.address()}, kPatient);
   const Result<Reply> result = client.command(incr("k"));
   ASSERT_FALSE(result);
   EXPECT_EQ(result.error().code, ErrorCode::kOutcomeUnknown);
@@ -211,7 +211,7 @@ TEST(ClusterClientOnce, TheSessionIsOpenedWhereTheLeaderIs) {
   Servers servers;
   FakeNode leader([&](const Args& args) { return servers.lead(args); });
   FakeNode follower([&](const Args&) { return moved_to(leader.address()); });
-  ClusterClient client({follower.address()}, quick());
+  ClusterClient client({follower.address()}, kPatient);
   EXPECT_EQ(client.command(incr("k"))->integer, 1);
   EXPECT_EQ(servers.sessions(), 1u);
 }
@@ -223,7 +223,7 @@ TEST(ClusterClientOnce, WithoutSessionsAWriteIsSentAsItIsAndItsOutcomeMayBeUnkno
     ++asked;
     return text("-ERR unknown command 'RAFT.SESSION', with args beginning with: 'OPEN'");
   });
-  ClusterClient client({plain.address()}, quick());
+  ClusterClient client({plain.address()}, kPatient);
   EXPECT_EQ(client.command(incr("k"))->integer, 1);
   EXPECT_EQ(client.command(incr("k"))->integer, 1);
   const Result<Reply> lost = client.command(incr("lost"));
@@ -238,7 +238,7 @@ TEST(ClusterClientOnce, WithoutRoomForASessionAWriteIsRefusedAndNotSentWithoutAN
     return args[0] == "RAFT.SESSION" ? text("-MAXSESSIONS 1 sessions are open")
                                      : servers.lead(args);
   });
-  ClusterClient client({node.address()}, quick());
+  ClusterClient client({node.address()}, kPatient);
   const std::vector<Command> commands = {incr("k"), {.args = {"INCR", "plain"}}, incr("k")};
   const std::vector<Result<Reply>> results = client.pipeline(commands);
   for (const size_t i : {0, 2}) {
@@ -263,7 +263,7 @@ TEST(ClusterClientOnce, WhatMayHaveBeenDoneBeforeTheSessionsWereFullIsUnknown) {
     servers.forget_sessions();
     return hang_up();
   });
-  ClusterClient client({node.address()}, quick());
+  ClusterClient client({node.address()}, kPatient);
   Command command = incr("k");
   command.retry = Retry::kSafe;
   const Result<Reply> result = client.command(command);
@@ -276,7 +276,7 @@ TEST(ClusterClientOnce, ClosesItsSessionInTheEnd) {
   Servers servers;
   FakeNode node([&](const Args& args) { return servers.lead(args); });
   {
-    ClusterClient client({node.address()}, quick());
+    ClusterClient client({node.address()}, kPatient);
     (void)client.command(incr("k"));
     EXPECT_EQ(servers.sessions(), 1u);
   }

@@ -21,10 +21,6 @@ using ::testing::HasSubstr;
 constexpr char kLowKey[] = "b";   // slot 3300
 constexpr char kHighKey[] = "a";  // slot 15495
 
-// No attempt times out on a busy machine, so that the tests can count requests.
-constexpr ClientOptions kPatient{
-    .command_timeout = 20s, .connect_timeout = 10s, .attempt_timeout = 10s};
-
 Command counted(const char* key, bool once) {
   return {.args = {"INCR", key}, .once = once, .key_at = 1};
 }
