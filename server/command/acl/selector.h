@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "base/error.h"
+#include "base/glob.h"
 #include "server/command/acl/categories.h"
-#include "server/command/args/glob.h"
 
 namespace raftkv::server::acl {
 

@@ -6,8 +6,8 @@
 #include <span>
 #include <string_view>
 
+#include "base/glob.h"
 #include "server/command/args/arg_reader.h"
-#include "server/command/args/glob.h"
 #include "server/command/core/command.h"
 
 namespace raftkv::server {

@@ -15,8 +15,8 @@
 #include <string>
 #include <string_view>
 
+#include "base/glob.h"
 #include "resp/reply_writer.h"
-#include "server/command/args/glob.h"
 
 namespace raftkv::server {
 

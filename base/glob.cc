@@ -1,4 +1,4 @@
-#include "server/command/args/glob.h"
+#include "base/glob.h"
 
 #include <fmt/format.h>
 
@@ -9,7 +9,7 @@
 #include <cstring>
 #include <utility>
 
-namespace raftkv::server {
+namespace raftkv {
 namespace {
 
 // The rank of a byte in the order of signed bytes, from 0 to 255.
@@ -251,4 +251,4 @@ size_t Glob::search(const Part& part, std::string_view text) const {
   return std::string_view::npos;
 }
 
-}  // namespace raftkv::server
+}  // namespace raftkv

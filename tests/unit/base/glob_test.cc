@@ -1,6 +1,6 @@
 // Patterns of KEYS, SCAN and COMMAND LIST.
 
-#include "server/command/args/glob.h"
+#include "base/glob.h"
 
 #include <fnmatch.h>
 #include <gtest/gtest.h>
@@ -10,7 +10,7 @@
 
 #include "tests/support/cpu_time.h"
 
-namespace raftkv::server {
+namespace raftkv {
 namespace {
 
 bool glob_match(std::string_view pattern, std::string_view text, Case letters = Case::kSensitive) {
@@ -188,4 +188,4 @@ TEST(Glob, OnlyPatternsThatCannotBeMatchedCheaplyAreRefused) {
 }
 
 }  // namespace
-}  // namespace raftkv::server
+}  // namespace raftkv

@@ -11,7 +11,7 @@
 
 #include "base/error.h"
 
-namespace raftkv::server {
+namespace raftkv {
 
 enum class Case : uint8_t { kSensitive, kIgnored };  // ASCII letters
 
@@ -68,4 +68,4 @@ class Glob {
   std::vector<Part> parts_;  // with stars between them; only the first and last may be empty
 };
 
-}  // namespace raftkv::server
+}  // namespace raftkv
