@@ -20,10 +20,10 @@ namespace {
 using storage::RdbReader;
 using Item = RdbReader::Item;
 
-// Calls visit(reader, item) for each item of the file, also for its end. Stops early if it returns
-// false.
+// Calls visit(reader, item) for each item that the filter selects, and for the end of the file.
+// Stops early if it returns false.
 template <typename Visit>
-Result<> read_keys(const std::string& file, Visit visit) {
+Result<> read_keys(const std::string& file, const ImportFilter& filter, Visit visit) {
   auto source = storage::RdbFile::open(file);
   if (!source)
     return std::unexpected(fmt::format("could not read {}: {}", file, source.error().text));
@@ -31,6 +31,9 @@ Result<> read_keys(const std::string& file, Visit visit) {
   while (true) {
     const auto item = reader.next();
     if (!item) return std::unexpected(fmt::format("{}: {}", file, item.error().text));
+    const bool is_key = *item == Item::kKey || *item == Item::kUnsupportedKey;
+    if (is_key && !filter.selects(reader.database(), reader.key())) continue;
+    if ((*item == Item::kLibrary || *item == Item::kModuleData) && !filter.selects_all()) continue;
     if (!visit(reader, *item) || *item == Item::kEnd) return {};
   }
 }
@@ -67,7 +70,7 @@ ImportOutcome write_files(const std::vector<ImportFile>& files, const ImportPlan
   bool whole = true;
   for (const ImportFile& file : files) {
     if (!whole) break;
-    const auto read = read_keys(file.path, [&](const RdbReader& reader, Item item) {
+    const auto read = read_keys(file.path, plan.filter, [&](const RdbReader& reader, Item item) {
       if (item == Item::kLibrary && file.with_libraries &&
           std::ranges::count(libraries, reader.value()) == 0)
         libraries.emplace_back(reader.value());
@@ -108,7 +111,14 @@ bool evicts_keys(const std::vector<ProbedShard>& shards, const ClientOptions& op
 
 }  // namespace
 
-Result<ImportCheck> check_import(const std::vector<std::string>& paths) {
+bool ImportFilter::selects(uint64_t key_database, std::string_view key) const {
+  const auto matches = [key](const Glob& pattern) { return pattern.matches(key); };
+  return database.value_or(key_database) == key_database &&
+         (patterns.empty() || std::ranges::any_of(patterns, matches));
+}
+
+Result<ImportCheck> check_import(const std::vector<std::string>& paths,
+                                 const ImportFilter& filter) {
   ImportCheck check;
   std::vector<storage::ShardFileReader> shards(paths.size());
   std::vector<ShardRecord> records;
@@ -118,7 +128,7 @@ Result<ImportCheck> check_import(const std::vector<std::string>& paths) {
     bool is_aof_base = false;
     bool has_change_rules = false;
     std::string warning;
-    const auto read = read_keys(paths[i], [&](const RdbReader& reader, Item item) {
+    const auto read = read_keys(paths[i], filter, [&](const RdbReader& reader, Item item) {
       shards[i].take(reader, item);
       warning = reader.warning();
       is_aof_base |= item == Item::kAux && reader.name() == "aof-base" && reader.value() == "1";

@@ -4,10 +4,13 @@
 #include <chrono>
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/error.h"
+#include "base/glob.h"
 #include "base/shard/change_rule.h"
 #include "base/shard/slots.h"
 #include "client/admin/cluster_probe.h"
@@ -15,7 +18,17 @@
 
 namespace raftkv::client {
 
+// Selects the keys to import. With any restriction, function libraries are left out.
+struct ImportFilter {
+  std::vector<Glob> patterns{};  // a key must match one of them, unless there are none
+  std::optional<uint64_t> database{};
+
+  bool selects_all() const { return patterns.empty() && !database; }
+  bool selects(uint64_t key_database, std::string_view key) const;
+};
+
 struct ImportPlan {
+  ImportFilter filter;
   std::vector<Address> nodes;
   ClientOptions client;
   int64_t pipeline = 128;
@@ -65,7 +78,7 @@ struct ImportCheck {
 };
 
 // Reads the whole files and sends nothing. The error names what is wrong with a file.
-Result<ImportCheck> check_import(const std::vector<std::string>& paths);
+Result<ImportCheck> check_import(const std::vector<std::string>& paths, const ImportFilter& filter);
 
 // Is called after each batch with the number of keys that are done. It may be empty.
 using ImportProgress = std::function<void(uint64_t)>;

@@ -34,6 +34,11 @@ class ImportCommand : public CliCommand {
     flags.arguments(
         "file", &files_,
         "an RDB file: a Redis or Valkey dump, a RaftKV snapshot, or a file exported from a shard");
+    flags.texts(
+        "match", &patterns_,
+        "import only the keys that match this pattern, as in SCAN, and no function libraries");
+    flags.number("database", &database_, 0, INT32_MAX,
+                 "import only the keys of this database, and no function libraries");
     flags.toggle("replace", &plan_.replace, "overwrite keys that already exist in the cluster");
     flags.toggle("dry_run", &plan_.dry_run,
                  "show what --replace would overwrite, without changing anything");
@@ -46,6 +51,12 @@ class ImportCommand : public CliCommand {
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
+    for (const std::string& pattern : patterns_) {
+      const auto glob = Glob::compile(pattern);
+      if (!glob) return report_usage_error(console, common, "--match: " + glob.error().text);
+      plan_.filter.patterns.push_back(*glob);
+    }
+    if (database_ >= 0) plan_.filter.database = database_;
     plan_.nodes = fastest_first(nodes, common.timeout());
     plan_.client.command_timeout = common.timeout();
     plan_.stall_timeout = std::chrono::seconds(stall_timeout_s_);
@@ -55,8 +66,10 @@ class ImportCommand : public CliCommand {
  private:
   int from_files(const Console& console, const CommonFlags& common) {
     const bool json = common.json;
-    const auto check = check_import(files_);
+    const auto check = check_import(files_, plan_.filter);
     if (!check) return refuse(console, json, check.error().text);
+    if (check->keys == 0 && !plan_.filter.selects_all())
+      return refuse(console, json, "--match and --database select none of the keys in these files");
     for (const ImportFile& file : check->files) {
       if (file.is_aof_base) {
         console.err(fmt::format(
@@ -189,6 +202,8 @@ class ImportCommand : public CliCommand {
   }
 
   std::vector<std::string> files_;
+  std::vector<std::string> patterns_;
+  int64_t database_ = -1;  // -1: all
   ImportPlan plan_;
   int64_t stall_timeout_s_ = 30;
 };

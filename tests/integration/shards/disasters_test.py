@@ -235,6 +235,23 @@ class Losses(FilesTestCase):
             self.assertLess(preview["begins_ms"], preview["would_begin_ms"])
             self.assertEqual(preview["removed_files"], done["removed_files"])
 
+    def test_an_import_brings_back_only_the_selected_keys(self):
+        self.start(2)
+        other = self.sharded.key_of(1)
+        client = self.enterContext(self.shards[1].wait_leader().connect())
+        self.assertEqual(client.pipeline([("SELECT", 3), ("SET", other, "v"), ("FUNCTION", "LOAD", LIBRARY)]), ["OK", "OK", b"greetings"])
+        self.cli("export", "--out", f"{self.folder}/dump.rdb")
+        self.write(dict.fromkeys(self.data))
+        self.assertEqual(client.pipeline([("DEL", other), ("FUNCTION", "FLUSH")]), [1, "OK"])
+        command = ("import", *self.files("dump"))
+        self.assertIn("select none of the keys", self.sharded.run_cli(*command, "--match=key:*", "--database=3").stderr)
+        self.assertEqual(self.cli(*command, "--database=0", "--dry_run")["keys"], 100)
+        self.cli(*command, "--match=key:[12]", "--match=*99")
+        self.assertIsNone(client.call("GET", other))
+        self.cli(*command, "--database=3")
+        self.assertEqual(client.pipeline([("GET", other), ("FUNCTION", "LIST")]), [b"v", []])
+        self.assertCountEqual(contents(self.sharded), [b"key:1", b"key:2", b"key:99"])
+
     def test_a_dry_run_of_import_names_what_would_be_overwritten(self):
         self.start(2)
         self.write({b"large": b"x" * (5 << 20)})
