@@ -227,9 +227,13 @@ void ClusterClient::Exchange::give_up(std::chrono::milliseconds timeout) {
                     Error{ErrorCode::kUnreachable,
                           fmt::format("no node could be reached within {} ms ({})", ms, nodes)}));
     } else {
-      settle(i, std::unexpected(
-                    Error{ErrorCode::kTimedOut,
-                          fmt::format("no leader responded within {} ms ({})", ms, nodes)}));
+      const bool is_postponed = std::ranges::any_of(node_errors_, [](const NodeError& error) {
+        return error.reason.starts_with("TRYAGAIN ");
+      });
+      const char* const what =
+          is_postponed ? "the command was not accepted" : "no leader responded";
+      settle(i, std::unexpected(Error{ErrorCode::kTimedOut,
+                                      fmt::format("{} within {} ms ({})", what, ms, nodes)}));
     }
   }
 }

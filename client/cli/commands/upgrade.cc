@@ -2,10 +2,13 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <chrono>
 #include <map>
 #include <nlohmann/json.hpp>
+#include <thread>
 
 #include "client/admin/fastest_first.h"
+#include "client/admin/node_status.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/output/json_text.h"
 #include "client/cli/output/text_table.h"
@@ -57,6 +60,18 @@ std::string versions_as_text(const Versions& versions) {
          "need to roll back, run: raftkv-cli upgrade finish\n";
 }
 
+// A leader trusts a member's last report for 2.5 s, so it may vouch for a node that has just
+// stopped. A node that does not answer here may only be unreachable from this machine, so the
+// leader still decides, but only once that report has expired.
+void outwait_reports_of_stopped_nodes(const std::vector<ProbedShard>& shards) {
+  constexpr std::chrono::seconds kReportLifetimeBound{3};
+  const auto is_up = [](const ProbedShard& shard) {
+    return std::ranges::all_of(query_status(shard.nodes, kNodeTimeout).nodes, &NodeStatus::up);
+  };
+  // No command tells when a report has expired.
+  if (!std::ranges::all_of(shards, is_up)) std::this_thread::sleep_for(kReportLifetimeBound);
+}
+
 class UpgradeCommand : public CliCommand {
  public:
   explicit UpgradeCommand(bool finishes) : is_finish_command_(finishes) {}
@@ -81,6 +96,7 @@ class UpgradeCommand : public CliCommand {
     // another shard.
     if (is_finish_command_) std::ranges::rotate(*shards, shards->begin() + 1);
     if (is_finish_command_ && (dry_run_ || shards->size() > 1)) {
+      outwait_reports_of_stopped_nodes(*shards);
       for (const ProbedShard& shard : *shards) {
         if (const auto may = check(shard.nodes, common.timeout()); !may)
           return refuse(console, common, *shards, shard.number, may.error().text);
@@ -92,15 +108,23 @@ class UpgradeCommand : public CliCommand {
       return kExitOk;
     }
     int worst = kExitOk;
-    return run_on_shards(
+    bool has_finished_any = false;
+    const int exit_code = run_on_shards(
         console, common.json, *shards, [&](const Console& own, const ProbedShard& shard) {
           if (is_finish_command_ && shard.number == 1 && worst != kExitOk)
             return report_error(own, common,
                                 "skipped, because the other shards must finish the upgrade first");
           const int code = run_on(own, shard.nodes, common);
           worst = std::max(worst, code);
+          has_finished_any |= is_finish_command_ && code == kExitOk;
           return code;
         });
+    if (has_finished_any && exit_code != kExitOk) {
+      console.err(
+          "raftkv-cli upgrade finish: some shards have finished the upgrade, so a rollback is no "
+          "longer possible. Start all nodes, and run the command again\n");
+    }
+    return exit_code;
   }
 
  private:

@@ -93,6 +93,22 @@ class DryRuns(RunbookTestCase):
         self.must("upgrade finish")
         self.assertEqual(versions(), {old + 1})
 
+    @pytest.mark.ci
+    def test_a_node_that_has_just_stopped_keeps_all_shards_from_finishing_an_upgrade(self):
+        old = newest_cluster_version() - 1
+        self.start(0, flags=[f"--max_cluster_version={old}"])
+        self.sharded.start_shard(1, nodes=3)
+        self.sharded.start_shard(2)
+        self.sharded.create()
+        for number, shard in self.shards.items():
+            self.stop(number)
+            shard.flags.remove(f"--max_cluster_version={old}")
+            shard.start()
+        self.eventually(lambda: self.cli("upgrade finish --dry_run")[0] == 0, "the shards have heard each other")
+        self.shards[1].followers()[0].kill()
+        self.refused("upgrade finish", "Nothing was changed")
+        self.assertEqual([shard_state(shard)["cluster_version"] for shard in self.shards.values()], [old, old])
+
     def test_changes(self):
         self.start(2)
         create = "changes create events --parts=2"
