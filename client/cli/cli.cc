@@ -138,7 +138,8 @@ std::string command_help(const CliCommandSpec& entry, const Flags& flags) {
 // help would print the password of a URL.
 LocalNode default_nodes(const Console& console) {
   const char* from_environment = std::getenv("RAFTKV_NODES");
-  if (from_environment != nullptr && *from_environment != '\0') return {.nodes = from_environment};
+  if (from_environment != nullptr && *from_environment != '\0')
+    return with_local_tls(from_environment);
   LocalNode fallback{.nodes = "127.0.0.1:7001"};
   const auto local = find_local_node();
   if (local) return local->value_or(fallback);
@@ -189,7 +190,7 @@ int run_command(const CliCommandSpec& entry, std::span<const std::string> args,
     return usage_error(console, fmt::format("{}: {}", entry.name, parsed.error().text), see);
   }
   const LocalNode local =
-      common.nodes.empty() ? default_nodes(console) : LocalNode{.nodes = common.nodes};
+      common.nodes.empty() ? default_nodes(console) : with_local_tls(common.nodes);
   const char* from_environment = std::getenv("RAFTKV_NODES");
   common.names_nodes =
       !common.nodes.empty() || (from_environment != nullptr && local.nodes == from_environment);

@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstdlib>
+#include <filesystem>
 #include <sstream>
 #include <vector>
 
@@ -89,13 +90,12 @@ std::string packaged_settings() {
   return kPackagedSettings;
 }
 
-}  // namespace
-
-Result<std::optional<LocalNode>> find_local_node() {
+std::string named_settings() {
   const char* const variable = std::getenv("RAFTKV_CONFIG");
-  const bool named = variable != nullptr && *variable != '\0';
-  const std::string path = named ? variable : packaged_settings();
-  if (!named && access(path.c_str(), F_OK) != 0 && errno == ENOENT) return std::nullopt;
+  return variable != nullptr ? variable : "";
+}
+
+Result<LocalNode> read_local_node(const std::string& path) {
   const auto text = settings_text::read(path);
   if (!text) return std::unexpected(fmt::format("{}: {}", path, text.error().text));
   const auto lines = RAFTKV_TRY(settings_text::parse(path, *text));
@@ -104,6 +104,33 @@ Result<std::optional<LocalNode>> find_local_node() {
     return std::unexpected(fmt::format("{}: {}", path, nodes.error().text));
   }
   return node;
+}
+
+}  // namespace
+
+Result<std::optional<LocalNode>> find_local_node() {
+  const std::string named = named_settings();
+  const std::string path = named.empty() ? packaged_settings() : named;
+  if (named.empty() && access(path.c_str(), F_OK) != 0 && errno == ENOENT) return std::nullopt;
+  return RAFTKV_TRY(read_local_node(path));
+}
+
+LocalNode with_local_tls(const std::string& nodes) {
+  const auto given = parse_addresses(nodes);
+  std::filesystem::path path = named_settings().empty() ? kPackagedSettings : named_settings();
+  for (uint32_t shard = 0; given && shard <= kShardsMax; ++shard) {
+    if (shard != 0) path.replace_filename(fmt::format("shard-{}.conf", shard));
+    const auto local = read_local_node(path);
+    if (!local ||
+        std::ranges::find_first_of(*given, *parse_addresses(local->nodes)) == given->end())
+      continue;
+    return {.nodes = nodes,
+            .tls = local->tls,
+            .cacert = local->cacert,
+            .cert = local->cert,
+            .key = local->key};
+  }
+  return {.nodes = nodes};
 }
 
 }  // namespace raftkv::client

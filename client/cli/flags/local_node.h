@@ -26,4 +26,8 @@ struct LocalNode {
 // is not set and that file does not exist. The error begins with the name of the file.
 [[nodiscard]] Result<std::optional<LocalNode>> find_local_node();
 
+// Returns `nodes`, with the TLS settings of that file or of a shard-N.conf beside it, if one of
+// these files lists one of the addresses. Other servers may have other settings.
+LocalNode with_local_tls(const std::string& nodes);
+
 }  // namespace raftkv::client
