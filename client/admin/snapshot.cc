@@ -178,6 +178,13 @@ Result<TakenSnapshot> take_snapshot(const SnapshotPlan& plan, const SaveProgress
     if (!taken) return Failure(taken.error());
     if (*taken) return TakenSnapshot{*node, **taken};
     if (Clock::now() >= find_until) {
+      if (const auto shard = query_one(*node, kNodeTimeout).shard;
+          shard.phase == ShardPhase::kDetached) {
+        return Failure(
+            fmt::format("shard {0} is restored or outdated, and is not serving. To save its keys "
+                        "anyway, add --node {1} --shard {0}",
+                        shard.number, node->to_string()));
+      }
       return Failure(
           "could not confirm which node is the leader; use --node to select a specific node");
     }

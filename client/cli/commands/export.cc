@@ -62,9 +62,12 @@ class ExportCommand : public CliCommand {
     if (common.shard == 0 && !outcome->shard.is_alone()) {
       return report_error(
           console, common,
-          fmt::format("{} contains only the keys of shard {}, because the other shards could not "
-                      "be discovered in time. Export again, or specify --shard",
-                      file_, outcome->shard.number));
+          fmt::format("{} contains only the keys of shard {}, because {}, or specify --shard",
+                      file_, outcome->shard.number,
+                      outcome->shard.detached
+                          ? "that shard is restored or outdated, and belongs to no cluster. Point "
+                            "--nodes at a serving shard"
+                          : "the other shards could not be discovered in time. Export again"));
     }
     if (common.shard == 0) warn_of_older_files(console, {{0, *outcome}});
     return report(console, common, file_, *outcome);
