@@ -60,6 +60,7 @@ DEFINE_string(restore_slots, "",
               "With --restore and --restore_shard: the slots to restore. Their keys are collected "
               "from all archives.");
 DEFINE_string(restore_cluster_id, "", "With --restore: the ID of the cluster to restore.");
+DEFINE_bool(restore_plan, false, "With --restore: only prints the plan for the whole cluster.");
 DEFINE_bool(print_json, false, "Makes --list_backup and --restore print a single JSON object.");
 DEFINE_bool(print_commands_md, false,
             "Prints docs/reference/commands.md, generated from the command table.");
@@ -212,6 +213,7 @@ int main(int argc, char** argv) {
                                         .shard = FLAGS_restore_shard,
                                         .slots = FLAGS_restore_slots,
                                         .cluster_id = FLAGS_restore_cluster_id,
+                                        .only_plans = FLAGS_restore_plan,
                                         .json = FLAGS_print_json});
   }
   // After a restart in place (restart_process.h), ps and pgrep would know this process as "exe".

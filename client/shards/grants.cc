@@ -2,11 +2,8 @@
 
 #include <fmt/format.h>
 
-#include <random>
 #include <string>
 #include <thread>
-
-#include "base/shard/replacement.h"
 
 namespace raftkv::client {
 namespace {
@@ -76,12 +73,6 @@ Result<> check_links(ShardAdmins these, ShardAdmins those) {
     }
   }
   return {};
-}
-
-void list_with_new_grant(Topology& topology, uint32_t number, const ShardInfo& group) {
-  std::random_device random;
-  list_group(topology, number, group,
-             std::uniform_int_distribution<uint64_t>(1, INT64_MAX)(random));
 }
 
 Result<> verify_grants(const Topology& proposed, ShardAdmins candidates, ShardAdmins grantors) {

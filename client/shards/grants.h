@@ -3,7 +3,6 @@
 #pragma once
 
 #include <chrono>
-#include <cstdint>
 #include <span>
 
 #include "base/error.h"
@@ -15,9 +14,6 @@ using ShardAdmins = std::span<ShardAdmin* const>;
 
 // The shards wait for 5 s of silence, and hear of each other's observations a moment later.
 inline constexpr std::chrono::seconds kSilenceWait{7};
-
-// Lists `group` under `number`, with a new grant.
-void list_with_new_grant(Topology& topology, uint32_t number, const ShardInfo& group);
 
 // Fails unless each of `these` and each of `those` can exchange messages over their peer ports now.
 // Changes nothing. A leader of a release before 1.2 cannot be tested, and passes.

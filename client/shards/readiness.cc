@@ -58,7 +58,7 @@ void add_usage(const Address& address, std::chrono::milliseconds timeout, Progra
 
 }  // namespace
 
-Result<std::string> check_programs_ready(ShardAdmin& single, bool force) {
+Result<Readiness> assess_readiness(ShardAdmin& single) {
   ProgramUsage usage;
   for (const Address& address : single.nodes()) add_usage(address, single.timeout(), usage);
   std::string warnings;
@@ -75,17 +75,20 @@ Result<std::string> check_programs_ready(ShardAdmin& single, bool force) {
     warnings +=
         "Warning: no client has requested the slot map. All applications will need a Redis Cluster "
         "client.\n";
-  if (force || (usage.failing_calls == 0 && usage.plain_clients == 0)) return warnings;
-  return std::unexpected(fmt::format(
-      "adding a second shard would break applications that use this cluster. At least {} made "
-      "since the nodes started would have failed, and there {} {} on the standalone and Sentinel "
-      "ports. With multiple shards, applications need a Redis Cluster client, and all keys in a "
-      "command, transaction or script must share a hash tag. SWAPDB is rejected, as are changes to "
-      "users, functions or settings inside MULTI.\n"
-      "{}To retest an application after fixing it, run CONFIG RESETSTAT on each node, then run the "
-      "application again. When the applications are ready, rerun this command with --force",
-      plural(usage.failing_calls, "call"), usage.plain_clients == 1 ? "is" : "are",
-      plural(usage.plain_clients, "client"), warnings));
+  if (usage.failing_calls == 0 && usage.plain_clients == 0) return Readiness{warnings};
+  const JoinRisk risk{
+      fmt::format(
+          "a second shard breaks applications that use this cluster. At least {} made since the "
+          "nodes started would have failed, and there {} {} on the standalone and Sentinel ports",
+          plural(usage.failing_calls, "call"), usage.plain_clients == 1 ? "is" : "are",
+          plural(usage.plain_clients, "client")),
+      fmt::format(
+          "With multiple shards, applications need a Redis Cluster client, and all keys in a "
+          "command, transaction or script must share a hash tag. SWAPDB is rejected, as are "
+          "changes to users, functions or settings inside MULTI.\n{}To retest an application after "
+          "fixing it, run CONFIG RESETSTAT on each node, then run the application again",
+          warnings)};
+  return Readiness{warnings, risk};
 }
 
 }  // namespace raftkv::client

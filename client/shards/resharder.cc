@@ -8,6 +8,7 @@
 #include <random>
 
 #include "base/plural.h"
+#include "base/shard/replacement.h"
 #include "client/shards/core/mover.h"
 #include "client/shards/grants.h"
 #include "client/transfer/spool.h"
@@ -32,14 +33,16 @@ Result<> Resharder::check(const MovePlan& plan) {
     RAFTKV_TRY(source.refresh());
     RAFTKV_TRY(target.refresh());
     RAFTKV_TRY(check_links(std::vector{&source}, std::vector{&target}));
-    RAFTKV_TRY(check_no_migration(source));
-    RAFTKV_TRY(check_no_migration(target));
+    const GroupFacts source_facts = RAFTKV_TRY(source.facts());
+    const GroupFacts target_facts = RAFTKV_TRY(target.facts());
+    RAFTKV_TRY(check_no_migration(source_facts));
+    RAFTKV_TRY(check_no_migration(target_facts));
     const auto rules = RAFTKV_TRY(rules_moving_with(source.report().change_rules, move.slots));
     std::ranges::copy(rules, std::back_inserter(incoming_rules[move.to]));
     RAFTKV_TRY(check_rule_limits(target.report().change_rules, incoming_rules[move.to],
                                  static_cast<uint64_t>(target.report().maxmemory)));
     Result<> may = check_clocks_agree(source.report(), target.report());
-    if (may) may = check_compatible(target, source);
+    if (may) may = check_compatible(target_facts, source_facts);
     incoming_bytes[move.to] += source.report().used_memory /
                                std::max<int64_t>(source.record().owned().size(), 1) *
                                static_cast<int64_t>(move.slots.size());
@@ -185,7 +188,8 @@ Result<> Resharder::revoke(uint32_t number, bool dry_run) {
   }
   Topology topology = cluster_.topology();
   for (const bool left : {false, true}) {
-    list_with_new_grant(topology, number, {.left = left, .nodes = topology.find(number)->nodes});
+    list_group(topology, number, {.left = left, .nodes = topology.find(number)->nodes},
+               random_grant_token());
     RAFTKV_TRY(verify_grants(topology, {}, others));
     if (dry_run) break;
     RAFTKV_TRY(commit_grants(topology, {}, others));

@@ -54,11 +54,6 @@ Result<ShardAdmin> ShardAdmin::open(std::vector<Address> nodes, std::chrono::mil
   return shard;
 }
 
-bool ShardAdmin::is_connected() const {
-  return record().number != 0 && report_.phase != ShardPhase::kDetached &&
-         report_.phase != ShardPhase::kWaiting;
-}
-
 Result<> ShardAdmin::refresh() {
   auto report = read_shard_report(*client_);
   if (!report) return error("could not be queried: " + with_login_advice(report.error()));
@@ -103,32 +98,10 @@ Result<std::string> ShardAdmin::migration_token() {
   return record().importing.empty() ? state.elements[0].text : "";
 }
 
-Result<> check_no_migration(ShardAdmin& shard) {
-  if (RAFTKV_TRY(shard.migration_token()).empty()) return {};
-  return shard.error(
-      "is in import mode; run 'raftkv-cli migrate cutover' or 'raftkv-cli migrate abort' first");
-}
-
-Result<> check_compatible(ShardAdmin& cluster, ShardAdmin& model) {
-  if (cluster.report().cluster_version < model.report().cluster_version) {
-    return cluster.error(fmt::format(
-        "is at cluster version {}, but shard {} is at version {}; upgrade the older shard, then "
-        "run 'raftkv-cli upgrade finish' on it",
-        cluster.report().cluster_version, model.number(), model.report().cluster_version));
-  }
-  if (model.report().has_own_password && !cluster.report().requires_password) {
-    return cluster.error(
-        fmt::format("does not require a password, but shard {} does; configure the same "
-                    "requirepass_file or aclfile on both",
-                    model.number()));
-  }
-  const auto theirs = cluster.setting("databases");
-  const auto ours = model.setting("databases");
-  if (!theirs || !ours) return without_value(theirs ? ours : theirs);
-  if (*theirs == *ours) return {};
-  return cluster.error(
-      fmt::format("has databases = {}, but shard {} has databases = {}; use the same value on both",
-                  *theirs, model.number(), *ours));
+Result<GroupFacts> ShardAdmin::facts() {
+  const bool is_migrating = !RAFTKV_TRY(migration_token()).empty();
+  const std::string databases = RAFTKV_TRY(setting("databases"));
+  return GroupFacts{report_, random_grant_token(), is_migrating, databases};
 }
 
 // --- all shards ----------------------------------------------------------------------------------
@@ -281,6 +254,11 @@ Result<> ClusterAdmin::teach(const Topology& topology) {
     RAFTKV_TRY(shard->learn(topology));
   }
   return {};
+}
+
+uint64_t random_grant_token() {
+  std::random_device random;
+  return std::uniform_int_distribution<uint64_t>(1, INT64_MAX)(random);
 }
 
 std::string random_id(size_t digits) {

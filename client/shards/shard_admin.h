@@ -14,6 +14,7 @@
 #include "base/error.h"
 #include "client/admin/info_text.h"
 #include "client/cluster_client.h"
+#include "client/shards/core/join_plan.h"
 #include "client/shards/core/shard_report.h"
 
 namespace raftkv::client {
@@ -32,8 +33,7 @@ class ShardAdmin {
   const ShardReport& report() const { return report_; }
   uint32_t number() const { return report_.number; }
   const ShardRecord& record() const { return report_.record; }
-  // True if it exchanges messages with the other shards of its topology.
-  bool is_connected() const;
+  bool is_connected() const { return report_.is_connected(); }
   std::vector<Address> nodes() const { return client_addresses(report_.self); }
   std::chrono::milliseconds timeout() const { return timeout_; }
 
@@ -47,6 +47,8 @@ class ShardAdmin {
   Result<std::string> setting(const std::string& name);
   // The token of the import if the shard is the target of raftkv-cli migrate; else empty.
   Result<std::string> migration_token();
+  // Leaves out the definitions of users and libraries.
+  Result<GroupFacts> facts();
 
   ClusterClient& client() { return *client_; }
   std::unexpected<Error> error(std::string_view predicate) const {
@@ -60,12 +62,6 @@ class ShardAdmin {
   std::chrono::milliseconds timeout_{0};
   ShardReport report_;
 };
-
-// Fails unless `cluster` can hold all that `model` can.
-Result<> check_compatible(ShardAdmin& cluster, ShardAdmin& model);
-
-// Fails if the shard is the target of raftkv-cli migrate.
-Result<> check_no_migration(ShardAdmin& shard);
 
 class ClusterAdmin {
  public:
@@ -109,6 +105,7 @@ class ClusterAdmin {
   Result<> given_nodes_;
 };
 
+uint64_t random_grant_token();
 // Hexadecimal digits.
 std::string random_id(size_t digits);
 

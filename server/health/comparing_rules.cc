@@ -41,7 +41,7 @@ MemberStatuses reporting_members(const ClusterStatus& cluster) {
 
 // Reports the largest FLUSHALL or FLUSHDB that can still be undone. The severity is only kNote,
 // because most flushes are intended, and the finding stays for long.
-void diagnose_flushes(const MemberStatuses& members, std::vector<Finding>& all) {
+void diagnose_flushes(const MemberStatuses& members, uint32_t shard, std::vector<Finding>& all) {
   const auto member = std::ranges::max_element(
       members, {}, [](const MemberStatus* one) { return one->report->flush_keys; });
   if (member == members.end() || (*member)->report->flush_index == 0) return;
@@ -50,10 +50,11 @@ void diagnose_flushes(const MemberStatuses& members, std::vector<Finding>& all) 
       {Severity::kNote, Rule::kFlush, 0,
        fmt::format("A flush deleted {} {} ago, at log index {}.", plural(report.flush_keys, "key"),
                    duration_text(report.flush_age_s * 1'000'000), report.flush_index),
-       fmt::format("If that was a mistake, see docs/operating/deleted-by-mistake.md. To undo the "
-                   "flush, run this on {}'s machine: raftkv-cli restore {} --before_index {} --out "
-                   "undo.rdb && raftkv-cli import undo.rdb",
-                   node_name((*member)->id), report.data_dir, report.flush_index)});
+       fmt::format(
+           "If that was a mistake, see docs/operating/deleted-by-mistake.md. To undo the "
+           "flush, run this on {0}'s machine: raftkv-cli restore {1} --before_index {2} --out "
+           "undo-{3}-{2}.rdb && raftkv-cli import undo-{3}-{2}.rdb",
+           node_name((*member)->id), report.data_dir, report.flush_index, shard)});
 }
 
 std::string describe_late_backup(const BackupStatus& backup) {
@@ -528,7 +529,7 @@ void compare_members(const ClusterStatus& cluster, std::vector<Finding>& all) {
   diagnose_voters(cluster, all);
   diagnose_upgrade(cluster, all);
   compare_releases(members, all);
-  diagnose_flushes(members, all);
+  diagnose_flushes(members, cluster.shard.number, all);
   diagnose_backup(cluster, all);
   diagnose_change_streams(cluster, all);
 }

@@ -183,9 +183,10 @@ void EventWatch::on_members(const ClusterStatus& cluster) {
 void EventWatch::on_shards(const ClusterStatus& cluster) {
   const ShardStatus& now = cluster.shard;
   const std::optional<ShardStatus> before = std::exchange(shard_, now);
-  if (now.suspension != (before ? before->suspension : "")) {
+  if (now.suspension.cause != Suspension::Cause::kUnknown &&
+      (!before || before->suspension.cause != now.suspension.cause)) {
     report_(Severity::kError, "shards",
-            fmt::format("Shard {} has suspended itself: {}.", now.number, now.suspension));
+            fmt::format("Shard {} has suspended itself: {}.", now.number, now.suspension.text));
   }
   if (!before) return;
   // A shard that waits to join, or has never had another shard, has no slots to compare.

@@ -22,20 +22,35 @@ bool is_catching_up(const ClusterStatus& cluster) {
          (self->behind.value_or(0) != 0 || (self->report && self->report->loading));
 }
 
-// The log does not say why a group is outdated, so the advice covers all causes.
-const char* detached_advice(const ShardRecord& record) {
-  if (!record.replaced) {
+const char* detached_advice(const ShardStatus& shard) {
+  if (!shard.record.replaced) {
     return "If all shards were restored, run 'raftkv-cli shards create'. Add --supersede only to "
-           "stop the cluster that was backed up, and never in a drill "
-           "(docs/operating/restore-drill.md). If only this shard was lost, run 'raftkv-cli shards "
-           "replace' (docs/operating/shards.md).";
+           "stop the cluster that was backed up, and never in a drill. If only this shard was "
+           "lost, run 'raftkv-cli shards replace'. See docs/operating/recovery.md.";
   }
-  return "Keep the data of these nodes. If other nodes have taken their place, stop them. If they "
-         "were started from old copies of their disks, start them from the current disks. If those "
-         "are lost, stop the nodes, restore the backup or run force-new-cluster on one node, and "
-         "then run 'raftkv-cli shards replace'. To reuse a removed shard, run 'raftkv-cli shards "
-         "add'. See docs/operating/shard-recovery.md, which also explains how to switch back to a "
-         "superseded cluster.";
+  switch (shard.suspension.cause) {
+    case Suspension::Cause::kSuperseded:
+      return "If that was intended, stop these nodes and keep their data. If it was a mistake, "
+             "first stop all nodes of the cluster named here, permanently. Then run 'raftkv-cli "
+             "shards create --force' with one address for each shard of this cluster, which still "
+             "has all its keys (docs/operating/shard-recovery.md).";
+    case Suspension::Cause::kReplaced:
+      return "If that was intended, stop these nodes and keep their data. If it was a mistake, "
+             "first export and stop the replacement. Then run 'raftkv-cli shards replace' with the "
+             "address of this node (docs/operating/shard-recovery.md).";
+    case Suspension::Cause::kRemoved:
+      return "Stop these nodes. To reuse a removed shard, run 'raftkv-cli shards add'.";
+    case Suspension::Cause::kReverted:
+      return "Stop these nodes, and start them from their current disks. If those are lost, "
+             "restore the backup or run force-new-cluster on one node, and then run 'raftkv-cli "
+             "shards replace' (docs/operating/shard-recovery.md).";
+    default:
+      return "Keep the data of these nodes. The node that was their leader has logged the cause: "
+             "search for 'has suspended itself'. To make them serve again, first stop the cluster "
+             "or shard that has taken their place. Then run 'raftkv-cli shards create --force' if "
+             "the whole cluster was superseded, or else force-new-cluster and 'raftkv-cli shards "
+             "replace' (docs/operating/shard-recovery.md).";
+  }
 }
 
 std::optional<Finding> diagnose_phase(const ShardStatus& shard) {
@@ -43,13 +58,11 @@ std::optional<Finding> diagnose_phase(const ShardStatus& shard) {
   switch (shard.phase) {
     case ShardPhase::kWaiting:
       if (shard.number == 1 && shard.disputed) {
-        return Finding{Severity::kError, Rule::kShardWaiting, 0,
-                       "Other shards expect to find shard 1 at this address, but this node belongs "
-                       "to a different Raft group. This node is not serving any keys.",
-                       "If this is meant to be an independent cluster, stop the shards that point "
-                       "to this address. Otherwise, check that data_dir is correct and that its "
-                       "disk is mounted. As a last resort, if shard 1's data is lost, follow "
-                       "*Replacing a lost shard* in docs/operating/shards.md."};
+        return Finding{Severity::kError, Rule::kShardWaiting, 0, what,
+                       "If this is meant to be an independent cluster, stop the shards named here; "
+                       "it then serves again within seconds. Otherwise, check that data_dir is "
+                       "correct and that its disk is mounted. If shard 1's data is lost, follow "
+                       "*When a shard is lost* in docs/operating/recovery.md."};
       }
       if (shard.number == 1) {
         return Finding{
@@ -63,14 +76,13 @@ std::optional<Finding> diagnose_phase(const ShardStatus& shard) {
                      "new, use 'raftkv-cli shards create' instead. If this shard replaces a lost "
                      "shard, use 'raftkv-cli shards replace' (docs/operating/shards.md)."};
     case ShardPhase::kDetached:
-      return Finding{Severity::kError, Rule::kShardDetached, 0, what,
-                     detached_advice(shard.record)};
+      return Finding{Severity::kError, Rule::kShardDetached, 0, what, detached_advice(shard)};
     case ShardPhase::kJoining:
       if (shard.disputed) {
         return Finding{Severity::kError, Rule::kShardJoining, 0, what,
                        "Stop these nodes, and keep their data. If no other nodes have taken their "
                        "place, run force-new-cluster on one of them, then 'raftkv-cli shards "
-                       "replace' (docs/operating/shards.md)."};
+                       "replace' (docs/operating/recovery.md)."};
       }
       return Finding{
           Severity::kError, Rule::kShardJoining, 0, what,
@@ -310,6 +322,8 @@ std::string shard_phase_text(const ShardStatus& shard) {
   const auto of_shard = [&shard](std::string_view rest) {
     return fmt::format("Shard {} {}.", shard.number, rest);
   };
+  if (shard.suspension.cause != Suspension::Cause::kUnknown)
+    return of_shard("is not serving any keys, because " + shard.suspension.text);
   switch (shard.phase) {
     case ShardPhase::kSingle:
       return "This is the only shard.";
@@ -321,9 +335,6 @@ std::string shard_phase_text(const ShardStatus& shard) {
                             "serving any keys"
                           : "was restored from a backup, and is not serving any keys");
     case ShardPhase::kJoining:
-      if (shard.disputed)
-        return of_shard(
-            "is outdated according to a shard that it does not know, and is not serving any keys");
       return of_shard(
           "is waiting to receive users, functions and settings from the other shards, and is not "
           "serving any keys yet");

@@ -5,7 +5,6 @@
 #include <chrono>
 #include <map>
 #include <nlohmann/json.hpp>
-#include <ranges>
 
 #include "base/plural.h"
 #include "server/command/info/info.h"
@@ -154,12 +153,10 @@ Json list_replaced(const std::vector<ArchivedShard>& shards, uint32_t number, Sh
   return replaced;
 }
 
-// The newest archive of each shard. `shards` are of one cluster, the oldest first. Removes those
-// that it lists from `earlier`.
-Json list_shards(const std::vector<ArchivedShard>& shards, bool json,
-                 std::vector<std::string>& earlier) {
-  Topology known = shards.back().topology;
-  for (const ArchivedShard& shard : shards) known.merge(shard.topology);
+// The newest archive of each shard. Removes those that it lists from `earlier`.
+Json list_shards(const RestorePlan& plan, bool json, std::vector<std::string>& earlier) {
+  const std::vector<ArchivedShard>& shards = plan.archives;
+  const Topology& known = plan.known;
   std::map<uint32_t, const History*> newest;
   SlotSet archived;
   for (const ArchivedShard& shard : shards) {
@@ -207,7 +204,8 @@ Json list_shards(const std::vector<ArchivedShard>& shards, bool json,
     common.push_back({{"first", time_text(first_us)}, {"last", time_text(last_us)}});
     if (!json) fmt::print("common    {} to {}\n", time_text(first_us), time_text(last_us));
   }
-  if (json || !common.empty() || !shards.front().history->check_no_outage()) return result;
+  const auto had_outage = [](const ArchivedShard& one) { return !one.history->check_no_outage(); };
+  if (json || !common.empty() || std::ranges::any_of(shards, had_outage)) return result;
   if (unrestorable != 0) {
     fmt::print("common    none (shard {} has no usable archive)\n", unrestorable);
   } else {
@@ -216,22 +214,78 @@ Json list_shards(const std::vector<ArchivedShard>& shards, bool json,
   return result;
 }
 
-// Returns the archive that was created last. Skips superseded clusters, because the operator may
-// have switched back to the cluster of an older archive.
-ArchivedShard find_newest(const std::vector<ArchivedShard>& archives) {
-  for (const ArchivedShard& archive : std::views::reverse(archives)) {
-    const auto supersedes = [&archive](const ArchivedShard& other) {
-      return other.topology.predecessors.supersedes(archive.cluster_id());
-    };
-    if (std::ranges::none_of(archives, supersedes)) return archive;
+// With --json, the text goes to stderr, so that a script can both read the plan and show it.
+int print_plan(const Result<RestorePlan>& plan, bool json) {
+  if (!plan && json) report_error("restore", false, plan.error());
+  if (!plan) return report_error("restore", json, plan.error());
+  const std::string& id = plan->known.cluster_id;
+  std::string text = fmt::format("The backup restores {}:\n",
+                                 id.empty() ? "an unsharded cluster" : "cluster " + id);
+  Json shards = Json::array();
+  for (const auto& [number, i] : plan->shards) {
+    const ArchivedShard& archive = plan->archives[i];
+    const SlotSet slots =
+        plan->topology.cluster_id.empty() ? SlotSet::all() : plan->topology.slots.slots_of(number);
+    const std::string time = time_text(archive.state->unix_us);
+    text += fmt::format("  shard {}: {} as of {}, from {}\n", number, plural(slots.size(), "slot"),
+                        time, archive.path);
+    if (archive.last->index > archive.state->index)
+      text += fmt::format("    without the later writes in that archive, which ends at {}\n",
+                          time_text(archive.last->unix_us));
+    shards.push_back({{"shard", number},
+                      {"slots", slots.text()},
+                      {"archive", archive.path},
+                      {"index", archive.state->index},
+                      {"time", time}});
   }
-  return archives.back();
+  for (const std::string& warning : plan->warnings) text += "warning: " + warning + "\n";
+  fmt::print(json ? stderr : stdout, "{}", text);
+  if (json)
+    print_json(
+        {{"ok", true}, {"cluster_id", id}, {"shards", shards}, {"warnings", plan->warnings}});
+  return 0;
+}
+
+// Prints the listing unless `json`.
+Result<Json> list_backup(const std::string& from, uint32_t shard, bool json) {
+  const auto all = RAFTKV_TRY(History::open_all(from));
+  const RestoreRequest request{
+      .location = storage::Location::parse(from)->text(), .shard = shard, .takes_latest = true};
+  const auto archives = RAFTKV_TRY(read_archive_facts(all, request));
+  RAFTKV_TRY(check_no_outage(all));
+  const RestorePlan plan = RAFTKV_TRY(plan_restore(archives, request));
+  std::vector<std::string> earlier;
+  for (const ArchiveFacts& archive : archives) {
+    archive.history->release();
+    if (shard == 0 || !archive.last || std::max(archive.last->record.number, 1U) == shard)
+      earlier.push_back(archive.path);
+  }
+  const std::string& id = plan.known.cluster_id;
+  if (!json && !id.empty()) fmt::print("cluster ID  {}\n\n", id);
+  Json result;
+  if (shard == 0 && !plan.is_subdirectory && !id.empty() &&
+      (all.size() > 1 || plan.known.shards.size() > 1)) {
+    result = list_shards(plan, json, earlier);
+  } else {
+    const History* history = RAFTKV_TRY(select_shard(plan, request))->history;
+    result = list_archive(*history, survey(*history, SurveyDepth::kEverything), json);
+    std::erase(earlier, history->path());
+  }
+  RAFTKV_TRY(check_no_outage(all));
+  result["earlier_archives"] = earlier;
+  for (const std::string& path : earlier) {
+    if (!json) fmt::print("earlier   {}\n", path);
+  }
+  return result;
 }
 
 }  // namespace
 
 int run_restore(const RestoreArguments& call) {
-  if (call.out.empty() || (!call.until.empty() && call.before_index != 0)) {
+  if (call.only_plans && (!call.out.empty() || call.shard != 0))
+    return report_error("restore", call.json, "--plan cannot be combined with --out or --shard",
+                        kExitUsage);
+  if ((call.out.empty() && !call.only_plans) || (!call.until.empty() && call.before_index != 0)) {
     return report_error("restore", call.json,
                         "--out is required, and --until cannot be combined with --before_index",
                         kExitUsage);
@@ -250,6 +304,7 @@ int run_restore(const RestoreArguments& call) {
       return report_error("restore", call.json, "--until: " + parsed.error().text, kExitUsage);
     until_us = *parsed;
   }
+  if (call.only_plans) return print_plan(verified_plan(call, until_us), call.json);
   const auto files = restore_files(call, until_us);
   if (!files) return report_error("restore", call.json, files.error());
   if (call.json) {
@@ -273,46 +328,10 @@ int run_restore(const RestoreArguments& call) {
 }
 
 int run_list_backup(const std::string& from, uint32_t shard, bool json) {
-  const auto all = History::open_all(from);
-  if (!all) return report_error("backup list", json, all.error());
-  std::vector<ArchivedShard> archives;
-  std::vector<std::string> earlier;
-  for (const History& history : *all) {
-    const auto archive = history.path() == storage::Location::parse(from)->text() && shard == 0
-                             ? ArchivedShard{&history}
-                             : identify_shard(history, shard);
-    history.release();
-    if (!archive) continue;
-    archives.push_back(*archive);
-    earlier.push_back(history.path());
-  }
-  if (const auto read = all->front().check_no_outage(); !read)
-    return report_error("backup list", json, read.error());
-  if (archives.empty())
-    return report_error("backup list", json, from + " contains no archive for the specified shard");
-  const ArchivedShard newest = find_newest(archives);
-  if (!json && newest.number != 0) fmt::print("cluster ID  {}\n\n", newest.cluster_id());
-  Json result;
-  const bool has_shards =
-      archives.size() > 1 || newest.number > 1 || newest.topology.shards.size() > 1;
-  if (shard == 0 && newest.number != 0 && has_shards) {
-    std::erase_if(archives, [&newest](const ArchivedShard& archive) {
-      return archive.cluster_id() != newest.cluster_id();
-    });
-    result = list_shards(archives, json, earlier);
-  } else {
-    result = list_archive(*newest.history, survey(*newest.history, SurveyDepth::kEverything), json);
-    std::erase(earlier, newest.history->path());
-  }
-  if (const auto read = all->front().check_no_outage(); !read)
-    return report_error("backup list", json, read.error());
-  if (json) {
-    result["earlier_archives"] = earlier;
-    print_json(result);
-  } else {
-    for (const std::string& path : earlier) fmt::print("earlier   {}\n", path);
-  }
-  return result["ok"] == true ? 0 : kExitFailed;
+  const auto result = list_backup(from, shard, json);
+  if (!result) return report_error("backup list", json, result.error());
+  if (json) print_json(*result);
+  return result->at("ok") == true ? 0 : kExitFailed;
 }
 
 }  // namespace raftkv::server

@@ -14,9 +14,10 @@ struct RestoreArguments {
   // At most one of these two. With neither, the newest state is restored.
   std::string until;  // see parse_time()
   uint64_t before_index = 0;
-  uint32_t shard = 0;      // the only one to restore; 0: all
-  std::string slots;       // with `shard`: the slots that it owns now; empty: those in its archive
-  std::string cluster_id;  // empty: the only one that the archives or the time allow
+  uint32_t shard = 0;       // the only one to restore; 0: all
+  std::string slots;        // with `shard`: the slots that it owns now; empty: those in its archive
+  std::string cluster_id;   // empty: the only one that the archives or the time allow
+  bool only_plans = false;  // prints the plan for the whole cluster, and writes no file
   bool json = false;
 };
 

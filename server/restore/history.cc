@@ -64,7 +64,6 @@ Result<std::vector<History>> History::open_all(const std::string& text) {
     if (in_folders && listing->empty()) continue;
     const auto files = RAFTKV_TRY(storage::ArchiveFiles::open(place));
     auto history = RAFTKV_TRY(open(files, *listing));
-    if (!all.empty()) history.downloads_ = all.front().downloads_;
     all.push_back(std::move(history));
   }
   if (all.empty()) return std::unexpected(location.text() + " contains only empty archives");

@@ -57,8 +57,8 @@ class History {
   }
   // Parts that can't be read, so that newer entries may be missing.
   const std::vector<std::string>& problems() const { return problems_; }
-  // Fails with kIo once a download has failed for another reason than damage, in any History of the
-  // same open_all(). What was concluded since then may be wrong, and must not be reported.
+  // Fails with kIo once a download has failed for another reason than damage. What was concluded
+  // since then may be wrong, and must not be reported.
   Result<> check_no_outage() const { return *downloads_; }
 
   // Returns the highest index of any entry or snapshot.

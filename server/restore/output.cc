@@ -59,13 +59,6 @@ Result<> RestoreOutput::stage(std::unique_ptr<OfflineState> state, const std::st
   return {};
 }
 
-Result<std::unique_ptr<OfflineState>> RestoreOutput::take_back() {
-  RAFTKV_CHECK(!staged_.path.empty(), "a restored state was taken back before it was staged");
-  auto state = load_state(staged_, "");
-  ::unlink(staged_.path.c_str());
-  return state;
-}
-
 Result<> RestoreOutput::copy_keys_to(data::Databases& databases) const {
   auto file = RAFTKV_TRY(storage::RdbFile::open(staged_.path));
   storage::RdbReader reader(file, {.own = true});

@@ -23,8 +23,6 @@ class RestoreOutput {
   // Writes `state`, and reads it back to verify it. Frees `state` before reading, so that the data
   // are in memory only once.
   Result<> stage(std::unique_ptr<OfflineState> state, const std::string& shard_id);
-  // Loads the staged file and removes it.
-  Result<std::unique_ptr<OfflineState>> take_back();
   // Adds the keys of the staged file to `databases`, which must have none of them.
   Result<> copy_keys_to(data::Databases& databases) const;
   // Moves the staged file to `path`, in the directory of the constructor's.

@@ -1,4 +1,4 @@
-// Chooses the archives and the entries of a restore, replays them, and writes the files.
+// Carries out the plan of a restore: replays the archives, and writes the files.
 #pragma once
 
 #include <cstdint>
@@ -9,6 +9,7 @@
 #include "base/error.h"
 #include "base/shard/topology.h"
 #include "server/restore/commands.h"
+#include "server/restore/plan.h"
 #include "storage/data/keyspace.h"
 
 namespace raftkv::server {
@@ -27,6 +28,10 @@ struct RestoredFile {
   std::vector<std::string> warnings{};
   std::vector<RestoredSlots> slots{};  // only with RestoreArguments::slots
 };
+
+// The plan for the whole cluster, if it is complete and its files have valid checksums. Replays
+// nothing. Its archives have no `history`.
+Result<RestorePlan> verified_plan(const RestoreArguments& call, std::optional<int64_t> until_us);
 
 // One file, or one for each shard. These have each slot exactly once, and no hidden key. The error
 // is a sentence for the operator; with kIo it says nothing about the archive.

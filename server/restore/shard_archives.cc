@@ -1,50 +1,153 @@
 #include "server/restore/shard_archives.h"
 
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
 #include <algorithm>
+#include <functional>
 #include <ranges>
+#include <string>
+#include <variant>
 
 #include "server/command/cluster/shard_command.h"
+#include "server/replica/format/digest_codec.h"
 #include "server/replica/format/payload.h"
-#include "storage/archive/shard_files.h"
+#include "storage/data/cluster_version.h"
 
 namespace raftkv::server {
 namespace {
 
-// Calls visit(entry, operation, call) for each write of RAFT.SHARD after `index` and up to `last`,
-// until it returns false. Damage ends the walk; a replay reports it.
-template <typename Visit>
-void walk_topology_changes(const History& history, raft::Index index, raft::Index last,
-                           Visit visit) {
-  last = std::min(last, history.last_contiguous_index(index));
-  std::ignore = history.walk(index, last, [&](const raft::Entry& entry) {
-    bool goes_on = true;
-    if (entry.kind != raft::EntryKind::kCommands || !entry.payload) return goes_on;
-    for_each_command(*entry.payload, [&](const CommandSpec& spec, Args args, uint32_t) {
-      const StateOperation operation = spec.operation;
-      if (goes_on && spec.concerns_shards())
-        goes_on = visit(entry, operation, parse_shard_call(operation, args));
-    });
-    return goes_on;
-  });
-}
-
-// False for a state from before the shard has joined its present cluster.
-bool has_joined(const ReplayedShard& state) {
-  const ShardRecord& record = state.record;
-  return record.number != 0 && !record.detached &&
-         record.topology.cluster_id == state.archive->cluster_id() &&
-         record.topology.find(record.number)->shard_id == state.archive->history->shard_id();
-}
-
-// A state that is older than what the others know must not stand in for a later owner of its slots.
-ShardRecord without_outdated_claims(ShardRecord record, const Topology& known,
-                                    const std::vector<ShardRecord>& present) {
-  SlotSet outdated;
-  for (const auto& [range, owner] : known.slots.ranges()) {
-    if (std::ranges::count(present, owner.shard, &ShardRecord::number) == 0) outdated.add(range);
+// What ShardState does to the topology. Only calls that have succeeded are in the log.
+void apply_to_topology(StateOperation operation, const ShardCall& call, ArchivedState& state) {
+  ShardRecord& record = state.record;
+  Topology& topology = record.topology;
+  if (operation == StateOperation::kJoinShard) {
+    record = {.number = call.shard, .topology = call.topology};
+  } else if (operation == StateOperation::kLearnTopology) {
+    topology.merge(call.topology);
+  } else if (operation == StateOperation::kGrantShards) {
+    topology.merge({.shards = call.topology.shards});
+  } else if (operation == StateOperation::kFenceSlots) {
+    const SlotOwner newest = topology.slots.newest(call.slots);
+    topology.slots.assign(call.slots, {record.number, newest.epoch + 1, newest.handoff_ms});
+  } else if (operation == StateOperation::kHandOffSlots) {
+    topology.slots.assign(call.slots, {call.shard, call.epoch + 1, state.unix_us / 1000});
+  } else if (operation == StateOperation::kLeaveCluster) {
+    topology.shards[record.number].left = true;
+    ++topology.shards[record.number].revision;
+  } else if (operation == StateOperation::kRecordReplacement) {
+    record.detached = record.replaced = true;
   }
-  record.topology.slots.assign(outdated, {});
-  return record;
+}
+
+// Follows a shard's record from a snapshot through the log.
+class RecordCursor {
+ public:
+  static Result<RecordCursor> open(const History& history, const storage::ArchivedSnapshot& base) {
+    RecordCursor cursor(history);
+    if (base.id.index == 0) return cursor;
+    const storage::SnapshotHeader header = RAFTKV_TRY(history.read_header(base));
+    const auto record = history.read_shard_record(base);
+    if (!record)
+      return std::unexpected(
+          history.with_stored_names("could not use " + base.path + ": " + record.error().text));
+    cursor.epoch_us_ = header.unix_epoch * 1000;
+    cursor.state_ = {base.id.index, static_cast<int64_t>(header.meta.time_us) - cursor.epoch_us_,
+                     *record};
+    return cursor;
+  }
+
+  // Starts from the newest readable snapshot at or before entry `index`.
+  static Result<RecordCursor> open_before(const History& history, raft::Index index) {
+    std::string problems;
+    for (const storage::ArchivedSnapshot& base : std::views::reverse(history.bases())) {
+      if (base.id.index > index) continue;
+      auto cursor = open(history, base);
+      if (cursor) return cursor;
+      problems += ": " + cursor.error().text;
+    }
+    return std::unexpected(history.path() + " has no usable snapshot" + problems);
+  }
+
+  const ArchivedState& state() const { return state_; }
+
+  // Advances to entry `last`, and calls on_change() after each write of RAFT.SHARD. Fails if a gap
+  // or damage ends the walk early.
+  Result<> advance(raft::Index last, const std::function<void()>& on_change = [] {}) {
+    const raft::Index reachable = std::min(last, history_->last_contiguous_index(state_.index));
+    RAFTKV_TRY(history_->walk(state_.index, reachable, [&](const raft::Entry& entry) {
+      epoch_us_ = new_epoch_us(entry).value_or(epoch_us_);
+      state_.index = entry.index;
+      state_.unix_us = static_cast<int64_t>(entry.time_us) - epoch_us_;
+      if (entry.kind != raft::EntryKind::kCommands || !entry.payload)
+        return !is_unknown_upgrade(entry);
+      for_each_command(*entry.payload, [&](const CommandSpec& spec, Args args, uint32_t) {
+        if (!spec.concerns_shards()) return;
+        apply_to_topology(spec.operation, parse_shard_call(spec.operation, args), state_);
+        on_change();
+      });
+      return true;
+    }));
+    if (state_.index == last) return {};
+    return std::unexpected(
+        fmt::format("{} {} entry {}", history_->path(),
+                    state_.index == reachable ? "lacks log" : "requires a newer release from log",
+                    state_.index + 1));
+  }
+
+ private:
+  explicit RecordCursor(const History& history) : history_(&history) {}
+
+  static bool is_unknown_upgrade(const raft::Entry& entry) {
+    if (entry.kind != raft::EntryKind::kInternal || !entry.payload) return false;
+    const InternalEntry what = decode_internal_entry(*entry.payload);
+    const auto* upgrade = std::get_if<Upgrade>(&what);
+    return upgrade != nullptr && upgrade->version > data::newest_cluster_version();
+  }
+
+  const History* history_;
+  ArchivedState state_;
+  int64_t epoch_us_ = 0;  // the log's time minus Unix time
+};
+
+Result<ArchivedState> read_state(const History& history, raft::Index index, uint32_t shard) {
+  RecordCursor cursor = RAFTKV_TRY(RecordCursor::open_before(history, index));
+  const auto advanced = cursor.advance(index);
+  if (advanced) return cursor.state();
+  return std::unexpected(fmt::format("{}. To restore the data up to that point, use {}",
+                                     advanced.error().text,
+                                     before_index_flags(shard, cursor.state().index + 1)));
+}
+
+// `names_shard`: errors that suggest a log index must name its shard.
+Result<ArchiveFacts> read_facts(const History& history, const RestoreRequest& request,
+                                bool names_shard) {
+  ArchiveFacts facts{&history, history.path(), history.shard_id()};
+  if (auto cursor = RecordCursor::open_before(history, history.committed())) {
+    // A shard that is in service keeps its number, so the log of another shard is not needed.
+    const ShardRecord& record = cursor->state().record;
+    if (request.shard != 0 && request.shard != record.number && !record.is_alone() &&
+        !record.detached && !record.self().left && record.self().shard_id == facts.shard_id) {
+      facts.last = cursor->state();
+      facts.state = std::unexpected(facts.path + " was not requested");
+      return facts;
+    }
+    std::ignore = cursor->advance(history.committed());  // only damage before the target matters
+    facts.last = cursor->state();
+  }
+  RAFTKV_TRY(history.check_no_outage());
+  if (request.until_us) facts.periods = survey(history, SurveyDepth::kTimes).periods;
+  const uint32_t shard = names_shard && facts.last ? facts.last->record.number : 0;
+  facts.target = find_target(history, request, shard);
+  if (!facts.target) {
+    facts.state = std::unexpected(facts.target.error());
+  } else {
+    facts.state = facts.last && facts.last->index == *facts.target
+                      ? *facts.last
+                      : read_state(history, *facts.target, shard);
+  }
+  if (facts.state && !facts.last) facts.last = *facts.state;
+  return facts;
 }
 
 // The slots whose keys a state has, with their epochs. `record` may be from before its JOIN.
@@ -54,9 +157,8 @@ SlotMap held_slots(const ArchivedShard& archive, const ShardRecord& record) {
     // A replacement of shard 1 was a single-shard cluster before, too, but never had these slots.
     if (archive.number == 1 && archive.topology.find(1)->grant.generation == 0)
       held.assign(SlotSet::all(), {.shard = 1});
-  } else if (record.topology.cluster_id == archive.cluster_id() &&
-             (!record.detached || record.replaced) &&
-             record.self().shard_id == archive.history->shard_id()) {
+  } else if (record.topology.cluster_id == archive.topology.cluster_id &&
+             (!record.detached || record.replaced) && record.self().shard_id == archive.shard_id) {
     held = record.topology.slots;
     held.assign(SlotSet::all() - record.owned(), {});
   }
@@ -69,14 +171,12 @@ struct Tenure {
   uint64_t epoch = 0;
 };
 
-// The tenures between `base`, which has `record`, and the entry `last`. Nothing is replayed.
-std::vector<Tenure> find_tenures(const ArchivedShard& archive,
-                                 const storage::ArchivedSnapshot& base, ShardRecord record,
+// The tenures between the cursor and the entry `last`.
+std::vector<Tenure> find_tenures(const ArchivedShard& archive, RecordCursor cursor,
                                  raft::Index last) {
-  const History& history = *archive.history;
-  last = std::min(last, history.last_contiguous_index(base.id.index));
+  last = std::min(last, archive.history->last_contiguous_index(cursor.state().index));
   std::vector<Tenure> tenures;
-  SlotMap held = held_slots(archive, record);
+  SlotMap held = held_slots(archive, cursor.state().record);
   const auto end_tenures = [&](const SlotSet& ended, raft::Index index) {
     for (const auto& [range, owner] : held.ranges()) {
       const SlotSet slots = SlotSet(range) & ended;
@@ -84,23 +184,12 @@ std::vector<Tenure> find_tenures(const ArchivedShard& archive,
         tenures.push_back({{&archive, index, slots}, owner.epoch});
     }
   };
-  walk_topology_changes(
-      history, base.id.index, last,
-      [&](const raft::Entry& entry, StateOperation operation, const ShardCall& call) {
-        if (operation == StateOperation::kJoinShard) {
-          record = {.number = call.shard, .topology = call.topology};
-        } else if (operation == StateOperation::kLearnTopology) {
-          record.topology.merge(call.topology);
-        } else if (operation == StateOperation::kHandOffSlots) {
-          record.topology.slots.assign(call.slots, {.shard = call.shard, .epoch = call.epoch + 1});
-        } else {
-          return true;
-        }
-        SlotMap next = held_slots(archive, record);
-        end_tenures(next.slots_of(0), entry.index - 1);
-        held = std::move(next);
-        return true;
-      });
+  // The replay reports any damage.
+  std::ignore = cursor.advance(last, [&] {
+    SlotMap next = held_slots(archive, cursor.state().record);
+    end_tenures(next.slots_of(0), cursor.state().index - 1);
+    held = std::move(next);
+  });
   end_tenures(SlotSet::all(), last);
   return tenures;
 }
@@ -116,9 +205,9 @@ std::vector<SlotSource> find_slot_sources(
     SlotSet open = wanted;
     for (const storage::ArchivedSnapshot& base : std::views::reverse(archive->history->bases())) {
       if (base.id.index > last || open.empty()) continue;
-      const auto record = archive->history->read_shard_record(base);
-      if (!record) continue;
-      for (Tenure& tenure : find_tenures(*archive, base, *record, last)) {
+      const auto cursor = RecordCursor::open(*archive->history, base);
+      if (!cursor) continue;
+      for (Tenure& tenure : find_tenures(*archive, *cursor, last)) {
         open = open - tenure.source.slots;
         tenures.push_back(std::move(tenure));
       }
@@ -145,136 +234,94 @@ std::vector<SlotSource> find_slot_sources(
   return sources;
 }
 
-std::optional<ArchivedShard> identify_shard(const History& history, uint32_t number,
-                                            raft::Index last) {
-  ArchivedShard shard{.history = &history};
-  const auto has_number = [&] { return number == 0 || number == std::max(shard.number, 1U); };
-  for (const storage::ArchivedSnapshot& base : std::views::reverse(history.bases())) {
-    if (base.id.index > last) continue;
-    const auto record = history.read_shard_record(base);
-    if (!record) continue;
-    shard.number = record->number;
-    shard.topology = record->topology;
-    // A shard that is in service keeps its number, so the log of another shard is not needed.
-    const bool serves = !record->is_alone() && !record->detached && !record->self().left &&
-                        record->self().shard_id == history.shard_id();
-    if (serves && !has_number()) return std::nullopt;
-    walk_topology_changes(
-        history, base.id.index, last,
-        [&shard](const raft::Entry&, StateOperation operation, const ShardCall& call) {
-          if (operation == StateOperation::kJoinShard) {
-            shard.number = call.shard;
-            shard.topology = call.topology;
-          } else if (operation == StateOperation::kLearnTopology) {
-            shard.topology.merge(call.topology);
-          } else if (operation == StateOperation::kGrantShards) {
-            shard.topology.merge({.shards = call.topology.shards});
-          } else if (operation == StateOperation::kLeaveCluster) {
-            ShardInfo& self = shard.topology.shards[shard.number];
-            self.left = true;
-            self.revision = UINT64_MAX;  // it is the last one
-          }
-          return true;
-        });
-    break;
-  }
-  // The only shard was recovered. It serves without joining, so it is a cluster of its own.
-  const ShardInfo* first = shard.topology.find(1);
-  if (shard.number == 1 && shard.topology.live_shards().size() == 1 && first != nullptr &&
-      first->shard_id != history.shard_id()) {
-    shard = {.history = &history};
-  }
-  return has_number() ? std::optional(shard) : std::nullopt;
+Result<std::vector<ArchiveFacts>> read_archive_facts(const std::vector<History>& all,
+                                                     const RestoreRequest& request) {
+  std::vector<ArchiveFacts> archives;
+  for (const History& history : all)
+    archives.push_back(
+        RAFTKV_TRY(read_facts(history, request, all.size() > 1 && request.shard == 0)));
+  return archives;
 }
 
-std::optional<ArchivedShard> former_identity(const ArchivedShard& shard, raft::Index index) {
-  const auto former = identify_shard(*shard.history, shard.number, index);
-  if (!former || former->cluster_id() == shard.cluster_id()) return std::nullopt;
-  // Until a restored group joins, it has the topology of its original, which does not list it.
-  const ShardInfo* self = former->topology.find(shard.number);
-  return self != nullptr && self->shard_id == shard.history->shard_id() ? former : std::nullopt;
+Result<> check_no_outage(const std::vector<History>& all) {
+  for (const History& history : all) RAFTKV_TRY(history.check_no_outage());
+  return {};
+}
+
+Result<raft::Index> find_target(const History& history, const RestoreRequest& request,
+                                uint32_t shard) {
+  Result<raft::Index> target = history.committed();
+  if (request.until_us) target = last_index_at_time(history, *request.until_us, shard);
+  if (request.before_index != 0) target = request.before_index - 1;
+  if (!target) return target;
+  if (*target == 0) {
+    std::vector<std::string> why = history.problems();
+    why.insert(why.begin(), history.path() + " has no data to restore");
+    return std::unexpected(fmt::format("{}", fmt::join(why, ". ")));
+  }
+  if (!request.until_us && request.before_index == 0 && !history.problems().empty()) {
+    return std::unexpected(
+        fmt::format("{}. Newer writes may be missing; to restore without them, use {}",
+                    fmt::join(history.problems(), ". "), before_index_flags(shard, *target + 1)));
+  }
+  if (!request.until_us && request.before_index == 0 && *target < history.end()) {
+    return std::unexpected(fmt::format(
+        "log entries {} to {} are not marked as committed on this node, but they may contain "
+        "acknowledged writes. To restore without them, use {}. If the quorum is "
+        "permanently lost, see docs/operating/recovery.md to learn how to recover them",
+        *target + 1, history.end(), before_index_flags(shard, *target + 1)));
+  }
+  if (*target > history.committed() && *target <= history.end()) {
+    return std::unexpected(fmt::format(
+        "log entries after index {} are not yet marked as committed on this node. Send a write to "
+        "the cluster to update the stored commit index and try again, or use {}",
+        history.committed(), before_index_flags(shard, history.committed() + 1)));
+  }
+  return target;
+}
+
+Result<> verify_base(const History& history, raft::Index index) {
+  std::string problems;
+  for (const storage::ArchivedSnapshot& base : std::views::reverse(history.bases())) {
+    if (base.id.index > index || history.last_contiguous_index(base.id.index) < index) continue;
+    const auto verified = base.id.index == 0 ? Result<>() : without_value(history.verify(base));
+    // The plan has read only the log after the newest snapshot.
+    if (verified && !problems.empty())
+      return history.walk(base.id.index, index, [](const raft::Entry&) { return true; });
+    if (verified) return {};
+    problems += ": " + verified.error().text;
+  }
+  return std::unexpected(history.path() + " has no usable snapshot" + problems);
 }
 
 std::optional<int64_t> time_of_removal(const History& witness, uint32_t number) {
-  const auto has_left = [number](const Topology& topology) {
-    const ShardInfo* shard = topology.find(number);
-    return shard != nullptr && shard->left;
-  };
   int64_t unix_us = INT64_MAX;
   for (const storage::ArchivedSnapshot& base : std::views::reverse(witness.bases())) {
-    const auto header = witness.read_header(base);
-    const auto record = witness.read_shard_record(base);
-    if (!header || !record) continue;
-    const int64_t epoch_us = header->unix_epoch * 1000;
-    if (has_left(record->topology)) {
-      unix_us = static_cast<int64_t>(header->meta.time_us) - epoch_us;
-      continue;
-    }
-    walk_topology_changes(witness, base.id.index, UINT64_MAX,
-                          [&](const raft::Entry& entry, StateOperation, const ShardCall& call) {
-                            if (!has_left(call.topology)) return true;
-                            unix_us = static_cast<int64_t>(entry.time_us) - epoch_us;
-                            return false;
-                          });
+    auto cursor = RecordCursor::open(witness, base);
+    if (!cursor) continue;
+    const auto note_removal = [&] {
+      const ShardInfo* shard = cursor->state().record.topology.find(number);
+      if (shard == nullptr || !shard->left) return false;
+      unix_us = std::min(unix_us, cursor->state().unix_us);
+      return true;
+    };
+    if (note_removal()) continue;
+    std::ignore = cursor->advance(witness.committed(), note_removal);
     return unix_us;
   }
   return std::nullopt;
 }
 
-bool is_superseded(const ArchivedShard& shard, const ArchivedShard& witness) {
-  const ShardInfo* own = shard.topology.find(shard.number);
-  const ShardInfo* known = witness.topology.find(shard.number);
-  return &shard != &witness && own != nullptr && known != nullptr &&
-         (known->grant > own->grant || (known->grant == own->grant && known->left));
-}
-
-SlotDivision divide_slots(const std::vector<ReplayedShard>& states) {
-  SlotDivision division{.topology = {}, .records = {}, .missing = SlotSet::all()};
-  division.records.resize(states.size());
-  Topology& known = division.topology;
-  for (const ReplayedShard& state : states) {
-    if (!has_joined(state)) continue;
-    if (known.cluster_id.empty()) known = state.record.topology;
-    known.merge(state.record.topology);
-  }
-  std::vector<size_t> indices;
-  std::vector<ShardRecord> present;
-  for (size_t i = 0; i < states.size(); ++i) {
-    const ShardRecord& record = states[i].record;
-    if (known.cluster_id.empty() && record.is_alone() && states[i].archive->number == 1) {
-      // The cluster had no shards yet.
-      division.records[i] = record;
-      division.missing = {};
-      return division;
-    }
-    if (!has_joined(states[i])) continue;
-    const ShardInfo& listed = *known.find(record.number);
-    if (listed.left || listed.grant != record.self().grant) continue;
-    indices.push_back(i);
-    present.push_back(record);
-  }
-  std::vector<ShardRecord> claims;
-  for (const ShardRecord& record : present)
-    claims.push_back(without_outdated_claims(record, known, present));
-  const SlotMap winners = storage::slots_of_files(claims);
-  division.missing = winners.slots_of(0);
-  for (size_t i = 0; i < present.size(); ++i) {
-    ShardRecord& record = division.records[indices[i]].emplace(present[i]);
-    record.topology = known;
-    record.topology.slots = winners;
-  }
-  return division;
-}
-
-std::optional<int64_t> time_of_takeover(const ReplayedShard& state, const SlotSet& slots,
-                                        uint64_t epoch) {
+std::optional<int64_t> time_of_takeover(const ArchivedShard& archive,
+                                        const RestorePlan::Handoff& handoff) {
   std::optional<int64_t> unix_us;
-  walk_topology_changes(*state.archive->history, state.index, UINT64_MAX,
-                        [&](const raft::Entry& entry, StateOperation, const ShardCall& call) {
-                          if (call.topology.slots.newest(slots).epoch >= epoch)
-                            unix_us = static_cast<int64_t>(entry.time_us) - state.epoch_us;
-                          return !unix_us;
-                        });
+  auto cursor = RecordCursor::open_before(*archive.history, archive.state->index);
+  if (!cursor) return unix_us;
+  std::ignore = cursor->advance(archive.history->committed(), [&] {
+    if (!unix_us &&
+        cursor->state().record.topology.slots.newest(handoff.slots).epoch >= handoff.epoch)
+      unix_us = cursor->state().unix_us;
+  });
   return unix_us;
 }
 

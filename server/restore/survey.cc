@@ -21,13 +21,6 @@ Moment moment_of(raft::Index index, uint64_t log_time_us, int64_t epoch_us) {
   return {.index = index, .unix_us = static_cast<int64_t>(log_time_us) - epoch_us};
 }
 
-std::optional<int64_t> new_epoch_us(const raft::Entry& entry) {
-  if (entry.kind != raft::EntryKind::kInternal || !entry.payload) return std::nullopt;
-  const InternalEntry what = decode_internal_entry(*entry.payload);
-  const auto* reset = std::get_if<ClockReset>(&what);
-  return reset != nullptr ? std::optional(reset->unix_epoch * 1000) : std::nullopt;
-}
-
 class Surveyor {
  public:
   Surveyor(const History& history, SurveyDepth depth) : history_(history), depth_(depth) {}
@@ -178,6 +171,13 @@ std::string time_not_covered_error(const History& history, const Survey& found, 
 }
 
 }  // namespace
+
+std::optional<int64_t> new_epoch_us(const raft::Entry& entry) {
+  if (entry.kind != raft::EntryKind::kInternal || !entry.payload) return std::nullopt;
+  const InternalEntry what = decode_internal_entry(*entry.payload);
+  const auto* reset = std::get_if<ClockReset>(&what);
+  return reset != nullptr ? std::optional(reset->unix_epoch * 1000) : std::nullopt;
+}
 
 Survey survey(const History& history, SurveyDepth depth) {
   return Surveyor(history, depth).run();

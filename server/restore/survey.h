@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -37,6 +38,9 @@ struct Survey {
   uint64_t flush_count = 0;
   std::vector<std::string> problems;  // damaged files
 };
+
+// If the entry resets the cluster's clock, the log's time minus Unix time from then on.
+std::optional<int64_t> new_epoch_us(const raft::Entry& entry);
 
 enum class SurveyDepth : uint8_t {
   kTimes,       // reads only what it needs for the periods, so it misses damage and flushes

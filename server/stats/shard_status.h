@@ -20,6 +20,14 @@ struct ShardContact {
   std::optional<ShardSummary> summary{};
 };
 
+// Why another Raft group has made this one stop serving.
+struct Suspension {
+  enum class Cause : uint8_t { kUnknown, kReplaced, kRemoved, kSuperseded, kReverted, kDisputed };
+
+  Cause cause = Cause::kUnknown;
+  std::string text{};  // a clause that names the other group
+};
+
 // This shard, as far as this node has executed or applied the log.
 struct ShardStatus {
   ShardPhase phase = ShardPhase::kSingle;
@@ -28,7 +36,7 @@ struct ShardStatus {
   uint64_t import_idle_ms = 0;           // since the last batch, while it imports slots
   std::vector<ShardContact> contacts{};  // only a leader has them
   std::string slot_conflict{};           // Gossip::slot_conflict()
-  std::string suspension{};              // Gossip::suspension()
+  Suspension suspension{};               // Gossip::suspension()
   bool disputed = false;                 // Gossip::is_disputed()
 };
 

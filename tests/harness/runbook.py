@@ -98,6 +98,12 @@ class RunbookTestCase(unittest.TestCase):
         else:
             self.on_all_keys("SET", value)
 
+    def delete(self, keys):
+        for key in keys:
+            self.assertEqual((self.source.server_of(key) if self.source else self.sharded).call("DEL", key), 1)
+            self.expected[key] = None
+        self.eventually(lambda: self.read() == self.expected, "the keys are deleted")
+
     def back_up(self):
         self.must("backup --to archive")
         self.backed_up = dict(self.expected)
@@ -266,9 +272,11 @@ class RunbookTestCase(unittest.TestCase):
                 self.must(f"upgrade finish --nodes {self.sharded.address_of(number)}")
         elif "Name the old cluster with --predecessor" in text:
             flags.append(f"--predecessor {self.groups[0].node_list}")
+        elif found := re.search(r"stop its nodes, or add (--predecessor [\w.:]+)", text):
+            flags.append(found[1])
         elif "is in import mode; run" in text:
             self.finish_migration()
-        elif "--force" in text and "--force" not in flags:
+        elif "accept them with --force" in text:
             flags.append("--force")
             steps = re.findall(r"'raftkv-cli ((?:restore|export|import) .*?)'", text.replace("LOCATION", "archive").replace("FILE", "saved.rdb"))
             for step in steps:

@@ -209,9 +209,9 @@ class Template(unittest.TestCase):
             Path(home, "raftkv/IDENTITY").write_text(f"shard_id {'0' * 40}\n")
             self.assertEqual([waits(2), waits(1), waits(2)], [True, False, False])
 
-    def run_join_job(self, supersede, info):
+    def run_join_job(self, supersede, info, predecessor=""):
         """Returns the commands and messages of the job's first attempt."""
-        (container,) = pods(render({"shards": 2, "recovery.supersede": supersede}))["join"]["containers"]
+        (container,) = pods(render({"shards": 2, "recovery.supersede": supersede, "recovery.predecessor": predecessor}))["join"]["containers"]
         stubs = f'leader() {{ echo "$NAME-0"; }}; info_of() {{ echo "raft_shard_phase:{info}"; }}; sleep() {{ exit 0; }}\n'
         script = (CHART / "files/common.sh").read_text() + stubs + (CHART / "files/join.sh").read_text().replace("raftkv-cli", "echo")
         environment = os.environ | {each["name"]: each.get("value", "") for each in container["env"]}
@@ -225,6 +225,13 @@ class Template(unittest.TestCase):
                                           (False, "waiting\ndb0:keys=1", r"\S+\nshards add raftkv-s2"),
                                           (True, "waiting\ndb0:keys=1", "--supersede raftkv")):
             self.assertRegex(self.run_join_job(supersede, info), "^shards create " + expected)
+
+    def test_the_join_job_names_the_predecessors(self):
+        self.assertRegex(self.run_join_job(True, "detached", "a:1 b:2"), "^shards create --supersede --predecessor a:1 --predecessor b:2 raftkv")
+
+    def test_the_restore_job_gets_the_cluster_id(self):
+        (container,) = pods(render({"bootstrap": in_hours(1), "restore.claim": "old", "restore.clusterId": "a" * 40}))["restore"]["containers"]
+        self.assertIn({"name": "CLUSTER_ID", "value": "a" * 40}, container["env"])
 
     def test_the_longest_release_name_fits_all_objects(self):
         for kind, name in render(EVERYTHING | {"bootstrap": in_hours(1), "restore.claim": "old", "shards": 10}, "r" * 53):

@@ -98,10 +98,10 @@ class RestoreCommand : public CliCommand {
  public:
   void declare(Flags& flags) override {
     flags.argument("from", &from_, kSourceHelp);
-    flags.required_text(
-        "out", &out_,
-        "the RDB file to write, which must not exist yet. For a sharded cluster, one file is "
-        "written per shard: dump.rdb becomes dump.shard-1.rdb and so on");
+    flags.text("out", &out_,
+               "the RDB file to write, which must not exist yet; required without --plan. For a "
+               "sharded cluster, one file is "
+               "written per shard: dump.rdb becomes dump.shard-1.rdb and so on");
     flags.text("until", &until_,
                "restore to this point in time, such as '2026-12-26 14:02:11'. The time is "
                "interpreted as local time unless it includes a time zone");
@@ -113,6 +113,9 @@ class RestoreCommand : public CliCommand {
     flags.text(
         "cluster_id", &cluster_id_,
         "the ID of the cluster to restore, if the location contains backups of several clusters");
+    flags.toggle("plan", &only_plans_,
+                 "only show which archives would restore the whole cluster, and to what time. "
+                 "Verifies their checksums, and fails if any slot would be missing");
   }
   bool takes_shard() const override { return true; }
 
@@ -123,6 +126,7 @@ class RestoreCommand : public CliCommand {
                                           fmt::format("--restore_shard={}", common.shard),
                                           "--restore_slots=" + slots_,
                                           "--restore_cluster_id=" + cluster_id_};
+    if (only_plans_) arguments.emplace_back("--restore_plan");
     // An empty --until, as from an unset shell variable, is passed as " ", which the server
     // refuses.
     if (until_ != kNewest)
@@ -137,6 +141,7 @@ class RestoreCommand : public CliCommand {
   int64_t before_index_ = 0;
   std::string slots_;
   std::string cluster_id_;
+  bool only_plans_ = false;
 };
 
 }  // namespace

@@ -9,7 +9,6 @@
 #include "client/cli/output/json_text.h"
 #include "client/cli/output/text_table.h"
 #include "client/shards/shard_joins.h"
-#include "storage/archive/shard_files.h"
 
 namespace raftkv::client {
 namespace {
@@ -70,6 +69,12 @@ class ShardsListCommand : public CliCommand {
     const Topology& topology = cluster->topology();
     if (!cluster->outdated_nodes().empty())
       console.err(fmt::format("raftkv-cli shards: {}\n", cluster->outdated_nodes()));
+    if (!cluster->check_given_nodes()) {
+      // The other addresses in restored data are those of the cluster that was backed up.
+      std::erase_if(cluster->shards(), [](const auto& entry) {
+        return !entry.second || entry.second->is_connected();
+      });
+    }
     std::string errors;
     for (const auto& [number, shard] : cluster->shards()) {
       add_shard_row(number, shard, topology);
@@ -140,74 +145,47 @@ Result<> check_one_shard(const std::vector<Address>& addresses, const ShardAdmin
   return {};
 }
 
-Result<ShardRecord> read_predecessor(const std::string& text, std::chrono::milliseconds timeout) {
-  ShardRecord record;
-  if (text.ends_with(".rdb")) {
-    record = RAFTKV_TRY(storage::read_shard_record(text));
-  } else {
-    const auto addresses = RAFTKV_TRY(parse_addresses(text));
-    const ShardAdmin shard = RAFTKV_TRY(ShardAdmin::open(addresses, timeout));
-    if (shard.report().supported_version == 0) {
-      return shard.error(
-          "runs a release before 1.2, which ignores restored clusters; stop the nodes of its "
-          "cluster yourself");
-    }
-    record = shard.record();
-  }
-  if (!record.topology.cluster_id.empty()) return record;
-  return std::unexpected("it does not belong to a sharded cluster; stop its nodes yourself");
-}
-
 // A command that takes one address for each of several shards.
 class ShardsJoinCommand : public CliCommand {
  public:
-  enum class Kind : uint8_t { kCreate, kAdd, kReplace };
-  explicit ShardsJoinCommand(Kind kind) : kind_(kind) {}
+  explicit ShardsJoinCommand(JoinCommand kind) : kind_(kind) {}
 
   void declare(Flags& flags) override {
-    if (kind_ == Kind::kAdd) {
+    if (kind_ == JoinCommand::kAdd) {
       flags.argument("address", &addresses_.emplace_back(), "host:port of a node in the new shard");
     } else {
       flags.arguments("address", &addresses_, "host:port of one node in each shard");
     }
-    if (kind_ == Kind::kReplace) {
+    if (kind_ == JoinCommand::kReplace) {
       flags.toggle(
           "yes_i_accept_data_loss", &accepts_loss_,
           "confirm that any writes missing from the replacement shards will be permanently lost");
     }
-    if (kind_ == Kind::kCreate) {
-      flags.toggle("supersede", &options_.supersede,
-                   "make any running shards of the cluster that was backed up, and of each "
-                   "--predecessor, stop serving. Never use this in a restore drill");
-      flags.texts("predecessor", &predecessors_,
-                  "another cluster that may serve the same slots: host:port of one of its nodes, "
-                  "or an .rdb file restored from its latest backup");
+    if (kind_ == JoinCommand::kCreate) {
       flags.toggle(
-          "forget_predecessors", &options_.forget_predecessors,
+          "supersede", &request_.options.supersede,
+          "make the cluster that was backed up, and each --predecessor, stop serving. A cluster "
+          "that is running must be named with --predecessor. Never use this in a restore drill");
+      flags.texts(
+          "predecessor", &request_.predecessors,
+          "a cluster that may serve the same slots: host:port of one of its nodes, an .rdb file "
+          "restored from its latest backup, or the ID of the cluster that was backed up");
+      flags.toggle(
+          "forget_predecessors", &request_.options.forget_predecessors,
           "stop watching the addresses of earlier clusters, once their nodes are gone for good");
     }
-    flags.toggle(
-        "force", &options_.force,
-        kind_ == Kind::kAdd
-            ? "proceed even if sharding would break existing applications, or if the new "
-              "shard has its own users or function libraries"
-        : kind_ == Kind::kCreate
-            ? "proceed even if users or function libraries would be "
-              "overwritten, if the data for some slots is missing, or if a shard is outdated"
-            : "proceed even if another shard's archive may contain "
-              "keys that are missing from the replacement shards, or "
-              "if these would delete keys, or do not match the "
-              "cluster's version, change streams or migration");
-    flags.toggle("dry_run", &options_.dry_run,
+    flags.toggle("force", &request_.options.force,
+                 "accept the risks that the command lists when it is run without this flag");
+    flags.toggle("dry_run", &request_.dry_run,
                  "run the checks and show what would be done, without changing anything");
   }
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
     const auto finish = [&](const Result<JoinReport>& outcome, int failure) {
-      return print_shards_outcome(console, common, outcome, options_.dry_run, failure);
+      return print_shards_outcome(console, common, outcome, request_.dry_run, failure);
     };
-    if (kind_ == Kind::kReplace && !accepts_loss_ && !options_.dry_run) {
+    if (kind_ == JoinCommand::kReplace && !accepts_loss_ && !request_.dry_run) {
       return finish(
           std::unexpected("any writes missing from the replacement shards will be permanently "
                           "lost. Use --dry_run to see what is affected. To proceed, stop the old "
@@ -215,14 +193,6 @@ class ShardsJoinCommand : public CliCommand {
           kExitUsage);
     }
     const std::chrono::milliseconds timeout = common.timeout();
-    for (const std::string& text : predecessors_) {
-      const auto record = read_predecessor(text, timeout);
-      if (!record) {
-        return finish(std::unexpected("--predecessor " + text + ": " + record.error().text),
-                      kExitFailed);
-      }
-      options_.predecessors.push_back(*record);
-    }
     std::vector<ShardAdmin> groups;
     for (const std::string& text : addresses_) {
       const auto addresses = parse_addresses(text);
@@ -233,22 +203,15 @@ class ShardsJoinCommand : public CliCommand {
         return finish(std::unexpected(one.error()), kExitUsage);
       groups.push_back(*std::move(group));
     }
-    return finish(join(std::move(groups), nodes, timeout), kExitFailed);
+    request_.nodes = nodes;
+    request_.options.command = kind_;
+    return finish(join_shards(std::move(groups), request_), kExitFailed);
   }
 
  private:
-  Result<JoinReport> join(std::vector<ShardAdmin> groups, const std::vector<Address>& nodes,
-                          std::chrono::milliseconds timeout) const {
-    if (kind_ == Kind::kCreate) return create_cluster(std::move(groups), options_);
-    auto cluster = RAFTKV_TRY(ClusterAdmin::open(nodes, timeout));
-    return kind_ == Kind::kAdd ? add_shard(cluster, std::move(groups[0]), options_)
-                               : replace_shards(cluster, std::move(groups), options_);
-  }
-
-  const Kind kind_;
+  const JoinCommand kind_;
   std::vector<std::string> addresses_;
-  std::vector<std::string> predecessors_;
-  JoinOptions options_;
+  JoinRequest request_;
   bool accepts_loss_ = false;
 };
 
@@ -263,17 +226,17 @@ CliCommandSpecs shards_commands() {
        "Each shard's number comes from its `shard` setting or from its restored data. If you\n"
        "specify only one restored shard, it becomes an unsharded cluster. It is safe to run the\n"
        "command again; doing so updates every shard with the current addresses of the others.",
-       make_command<ShardsJoinCommand, ShardsJoinCommand::Kind::kCreate>},
+       make_command<ShardsJoinCommand, JoinCommand::kCreate>},
       {"shards add", "add an empty shard to the cluster",
        "Start the new shard first. It needs an unused number in its `shard` setting, and the\n"
        "same cluster secret as the other shards. After adding the shard, move slots to it with\n"
        "'raftkv-cli shards rebalance'. It is safe to run either command again.",
-       make_command<ShardsJoinCommand, ShardsJoinCommand::Kind::kAdd>},
+       make_command<ShardsJoinCommand, JoinCommand::kAdd>},
       {"shards replace", "replace lost shards with restored or empty ones",
        "Stop the old nodes first, because they keep serving clients until they contact another\n"
        "shard. Point --nodes at a surviving shard. All surviving shards must be reachable. It is\n"
        "safe to run the command again.",
-       make_command<ShardsJoinCommand, ShardsJoinCommand::Kind::kReplace>},
+       make_command<ShardsJoinCommand, JoinCommand::kReplace>},
   };
 }
 

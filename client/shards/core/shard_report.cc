@@ -11,9 +11,12 @@ bool ShardReport::has_epoch(const SlotSet& slots, uint64_t epoch) const {
   return (slots - record.topology.slots.slots_at(epoch)).empty();
 }
 
+std::string ShardReport::address() const {
+  return client_addresses(self).front().to_string();
+}
+
 std::unexpected<Error> ShardReport::error(std::string_view predicate) const {
-  return std::unexpected<Error>(fmt::format("shard {} ({}) {}", number,
-                                            client_addresses(self).front().to_string(), predicate));
+  return std::unexpected<Error>(fmt::format("shard {} ({}) {}", number, address(), predicate));
 }
 
 Result<ShardReport> parse_shard_report(const Reply& reply, std::chrono::milliseconds asked_at,

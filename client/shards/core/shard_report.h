@@ -44,6 +44,15 @@ struct ShardReport {
   std::chrono::milliseconds asked_at{0};
   std::chrono::milliseconds answered_at{0};
 
+  bool has_joined() const { return phase == ShardPhase::kJoining || phase == ShardPhase::kServing; }
+  // True if it was restored or recovered, or is outdated.
+  bool is_detached() const { return phase == ShardPhase::kDetached; }
+  // True if it exchanges messages with the other shards of its topology.
+  bool is_connected() const {
+    return record.number != 0 && !is_detached() && phase != ShardPhase::kWaiting;
+  }
+  // The client address of its last known leader.
+  std::string address() const;
   // True if all `slots` have this epoch in its map.
   bool has_epoch(const SlotSet& slots, uint64_t epoch) const;
   // "shard 2 (10.0.0.4:7001) " and `predicate`.

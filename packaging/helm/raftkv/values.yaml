@@ -20,11 +20,12 @@ bootstrap: auto
 
 # The backup to restore into a new cluster. These values apply only while `bootstrap` allows creating a cluster.
 restore:
-  from: "" # a location as in backup.to, one cluster's directory there, or an .rdb file; with `claim`, a path on that volume
+  from: "" # a location as in backup.to, an unsharded cluster's directory there, or an .rdb file; with `claim`, a path on that volume
   claim: "" # the volume claim that holds the archive, such as raftkv-backup
   existingSecret: "" # defaults to backup.existingSecret
   until: "" # a time such as "2027-01-31 12:00:00Z"; defaults to the latest state
   beforeIndex: 0 # a log index, as an alternative to `until`
+  clusterId: "" # the cluster to restore, if the location holds several
 
 recovery:
   # The shard ID of an old cluster that must never run again. Its nodes move their data aside once a replacement is available.
@@ -34,6 +35,9 @@ recovery:
   survivor: ""
   # When all shards are recovered: makes any running shard of the old cluster stop serving. Never set this in a restore drill.
   supersede: false
+  # An old cluster that is still running is superseded only if it is named here: by host:port of a node, or by the ID of the
+  # cluster that was backed up. Separate several clusters with spaces.
+  predecessor: ""
 
 # Any setting from docs/reference/settings.md, such as `read_mode: lease`. Changes trigger a rolling restart.
 # Cluster-wide settings, such as `maxmemory-policy: allkeys-lru`, are initial values if there are several nodes.

@@ -45,6 +45,30 @@ bool lists_address(const ShardInfo& shard, const ShardNode& node) {
   });
 }
 
+std::string client_address_text(const ShardNode& node) {
+  return Address{node.client_host, node.client_port}.to_string();
+}
+
+// "cluster 1f0c9a4f (shard 1 at 10.0.0.1:7001, shard 2 at 10.0.0.4:7001)", without shard `omitted`.
+std::string describe_cluster(const Topology& cluster, uint32_t omitted = 0) {
+  std::string shards;
+  for (const uint32_t number : cluster.live_shards()) {
+    if (number == omitted) continue;
+    shards += fmt::format("{}shard {} at {}", shards.empty() ? "" : ", ", number,
+                          client_address_text(cluster.find(number)->leader_node()));
+  }
+  return fmt::format("cluster {:.8} ({})", cluster.cluster_id, shards);
+}
+
+// `theirs` has a newer grant for shard `number`.
+Suspension describe_new_grant(const Topology& theirs, uint32_t number) {
+  const ShardInfo& listed = *theirs.find(number);
+  if (listed.left)
+    return {Suspension::Cause::kRemoved, "it was removed from " + describe_cluster(theirs)};
+  return {Suspension::Cause::kReplaced,
+          "it was replaced by the nodes at " + client_address_text(listed.leader_node())};
+}
+
 }  // namespace
 
 // What a replaced group has sent must not enter the log after the grant to its successor.
@@ -54,7 +78,7 @@ void Gossip::forget_outdated() {
     contacts_ = {};
     highest_grant_ = {};
     abandoned_.reset();
-    superseded_by_.clear();
+    is_superseded_ = false;
     unowned_ = owned_twice_ = {};
     send_us_ = report_us_ = request_us_ = 0;
   }
@@ -136,6 +160,8 @@ void Gossip::on_topology(const ShardPeers::Received& received, std::string_view 
   const ShardInfo* self = theirs->find(shard_.number());
   contact.own_grant = self != nullptr ? self->grant : ShardGrant();
   highest_grant_ = std::max(highest_grant_, contact.own_grant);
+  if (contact.own_grant > shard_.record().self().grant)
+    note_suspension(describe_new_grant(*theirs, shard_.number()));
   // A new address is logged only after the sender has examined what this shard knows of it.
   if (!has_listed_address && !hears_this_shard) return;
   if (contact.topology) theirs->merge(*contact.topology);
@@ -174,7 +200,8 @@ void Gossip::on_unlisted_topology(const ShardPeers::Received& received, const Sh
     if (is_committed()) peers_.send(number, node, topology_message());
   } else if (!known->left && self->grant > shard_.record().self().grant && hears_no_shard()) {
     // All shards that this group knows may have been replaced, too.
-    dispute();
+    dispute(fmt::format("shard {} at {} reports that {}", number, client_address_text(node),
+                        describe_new_grant(theirs, shard_.number()).text));
   }
 }
 
@@ -187,11 +214,16 @@ void Gossip::on_foreign(const ShardPeers::Foreign& foreign) {
   // A shard that was removed by force does not know that, but it has no slots.
   if (foreign.is_gossip && foreign.to_shard == 1 && shard_.record().is_alone() &&
       !theirs.slots.slots_of(foreign.from.shard).empty()) {
-    dispute();
+    dispute(describe_cluster(theirs, 1) + " expects its own shard 1 at this address");
+  }
+  // A successor keeps calling every node, so followers and restarted nodes can name it, too.
+  if (theirs.predecessors.supersedes(shard_.topology().cluster_id)) {
+    note_suspension(
+        {Suspension::Cause::kSuperseded, "it was superseded by " + describe_cluster(theirs)});
   }
   if (!is_active() || !is_committed()) return rivals_.answer_with_nodes(foreign);
   forget_outdated();
-  if (rivals_.on_message(foreign)) superseded_by_ = theirs.cluster_id;
+  if (rivals_.on_message(foreign)) is_superseded_ = true;
 }
 
 bool Gossip::hears_no_shard() const {
@@ -217,7 +249,20 @@ bool Gossip::has_passed_revert_check() const {
   return has_heard_any && !revert_check_.has_evidence();
 }
 
-void Gossip::dispute() {
+void Gossip::note_suspension(Suspension suspension) {
+  suspension_ = std::move(suspension);
+  suspended_grant_ = own_grant(shard_.record());
+}
+
+Suspension Gossip::suspension() const {
+  const ShardRecord& record = shard_.record();
+  if (record.replaced) return suspended_grant_ == own_grant(record) ? suspension_ : Suspension();
+  if (shard_.is_disputed()) return {Suspension::Cause::kDisputed, dispute_reason_};
+  return {};
+}
+
+void Gossip::dispute(std::string reason) {
+  dispute_reason_ = std::move(reason);
   disputed_until_us_ = consensus_.monotonic_us() + kSilentShardUs;
   disputed_grant_ = own_grant(shard_.record());
 }
@@ -249,15 +294,15 @@ void Gossip::on_shared_state(ShardPeer from, std::string_view bytes) {
 // Consumes the evidence that this group was replaced, superseded or reverted.
 bool Gossip::is_outdated() {
   const auto evidence = revert_check_.take_confirmed_evidence();
-  const std::string successor = std::exchange(superseded_by_, "");
+  const bool is_superseded = std::exchange(is_superseded_, false);
   if (std::exchange(highest_grant_, {}) > shard_.record().self().grant) return true;
-  if (!successor.empty()) {
-    suspension_ = fmt::format("the restored cluster {} has superseded its cluster", successor);
-    return true;
-  }
+  if (is_superseded) return true;
   if (!evidence) return false;
-  suspension_ = evidence->text;
-  if (!evidence->from_listed_shard) dispute();
+  if (evidence->from_listed_shard) {
+    note_suspension({Suspension::Cause::kReverted, evidence->text});
+  } else {
+    dispute(evidence->text);
+  }
   return evidence->from_listed_shard;
 }
 
@@ -523,7 +568,7 @@ std::string Gossip::slot_conflict() const {
     if (!copy || copy->refused_us == 0 || copy->heard_us - copy->refused_us < kSilentShardUs)
       continue;
     return fmt::format("A second copy of shard {} is serving the same slots at {}.", number,
-                       Address{copy->node.client_host, copy->node.client_port}.to_string());
+                       client_address_text(copy->node));
   }
   const SlotSet& slots = owned_twice_.empty() ? unowned_ : owned_twice_;
   // During every handoff, the reports of the two shards disagree for a moment.

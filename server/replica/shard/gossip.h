@@ -62,8 +62,8 @@ class Gossip {
   std::string handoff_obstacle(uint32_t target) const;
   // Describes slots that have no owner or two. Empty if there are none, or this node does not lead.
   std::string slot_conflict() const;
-  // Why this node has last stopped its shard as reverted or superseded. Empty if it has not.
-  const std::string& suspension() const { return suspension_; }
+  // The cause is unknown if the shard serves, or if this process has not seen the evidence.
+  Suspension suspension() const;
   // Empty if the other shards let this one raise its cluster version to `version`, which all its
   // members support; else the error for RAFT.UPGRADE FINISH. A dry run assumes that the others
   // finish before shard 1.
@@ -122,7 +122,8 @@ class Gossip {
   bool has_partners() const;
   bool has_passed_revert_check() const;
   bool may_report_rules() const;
-  void dispute();
+  void note_suspension(Suspension suspension);
+  void dispute(std::string reason);
   bool dispute_has_ended();
   bool is_outdated();
   void check_coverage();
@@ -147,9 +148,11 @@ class Gossip {
   RivalClusters rivals_;
 
   std::vector<ShardLink> links_;
-  std::string suspension_;
+  Suspension suspension_;
+  ShardGrant suspended_grant_{};             // that this group had at the time
   raft::MonotonicUs disputed_until_us_ = 0;  // 0: there is no dispute
-  ShardGrant disputed_grant_{};              // that this group had at the time
+  std::string dispute_reason_;
+  ShardGrant disputed_grant_{};  // that this group had at the time
 
   // All of these are of one term.
   raft::Term term_ = 0;
@@ -158,7 +161,7 @@ class Gossip {
   ShardGrant highest_grant_{};  // for this shard's number, that another shard has told of
   bool has_news_ = false;       // a contact may have something for the log
   std::optional<AbandonedImport> abandoned_;
-  std::string superseded_by_;  // a cluster ID; waits for the log
+  bool is_superseded_ = false;  // waits for the log
   SlotSet unowned_;
   SlotSet owned_twice_;
   raft::MonotonicUs coverage_us_ = 0;  // when one of these two sets last changed

@@ -33,11 +33,6 @@ def files_of(directory):
     return {path: path.read_bytes() for path in Path(directory).rglob("*") if path.is_file()}
 
 
-def read_as_admin(address, key):
-    with contextlib.suppress(OSError, ConnectionLost), Connection(address) as connection:
-        return connection.call("AUTH", "admin", "admin") == "OK" and connection.call("GET", key)
-
-
 class Site:
     """The machines 10.0.0.1 to 10.0.0.3 of production.md, and a writer. The password of each user is its name."""
 
@@ -108,16 +103,19 @@ class Site:
 
     def serve_systemctl(self):
         for request in self.requests:
-            machine, verb, *_ = request.split()
-            node = self.machines[machine]
-            if verb == "stop" and node.alive():
+            machine, verb, *_, unit = request.split()
+            node = self.node_of(machine, unit)
+            if verb in ("stop", "restart") and node.alive():
                 node.terminate(30)
-            elif verb == "reload":
+            if verb == "reload":
                 node.process.send_signal(signal.SIGHUP)
-            elif verb in ("start", "enable"):
+            elif verb in ("start", "enable", "restart"):
                 node.start()
                 until(lambda node=node: self.listens(node) or not node.alive(), 30, f"{node} starts")
             (self.home / "reply").write_text(str(int(verb != "stop" and not node.alive())))
+
+    def node_of(self, machine, _unit):
+        return self.machines[machine]
 
     def listens(self, node):
         with contextlib.suppress(OSError, ConnectionLost), Connection(node.address, 5, self.cluster.tls) as connection:
@@ -298,16 +296,8 @@ class RecoveryPages(unittest.TestCase):
         self.assertEqual(site.cluster.call("DEL", "app:3", "app:4"), 2)
         site.cluster.call("SET", "later", "write")
         site.cluster.wait_caught_up(node)
-        session, look = blocks_of("deleted-by-mistake.md", "After another mistake")
-        self.assertIn("keys=30 ", site.shell(node, commands_in(session), {"2026-12-26 14:02:00": moment}))
-        address = HOST, site.cluster.spare_ports[0]
-        command = filled(look, {"raftkv-server": SERVER, "127.0.0.1:7101": "%s:%d" % address}).split()
-        with subprocess.Popen(command, cwd=node.home, stderr=subprocess.DEVNULL, preexec_fn=die_with_parent) as server:
-            try:
-                until(lambda: read_as_admin(address, "app:3") == b"app:3", 30, "a server of its own has the deleted key")
-            finally:
-                server.kill()
-        site.shell(node, "raftkv-cli import undo.rdb\n")
+        (session,) = blocks_of("deleted-by-mistake.md", "After another mistake")
+        self.assertIn("keys=30 ", site.shell(node, commands_in(session), {"2026-12-26 14:02:00": moment, "product:": "app:"}))
         site.check()
 
         (node.home / "undo.rdb").unlink()

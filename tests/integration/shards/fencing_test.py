@@ -1,6 +1,7 @@
 """Conflicts between shards are reported, dry runs predict failures, and the printed advice keeps the only copy of a key."""
 
 import os
+import re
 import shutil
 import subprocess
 from unittest import mock, skipUnless
@@ -216,6 +217,52 @@ class Conflicts(RunbookTestCase):
         self.assert_recovered()
 
 
+@pytest.mark.ci
+class Superseding(RunbookTestCase):
+    def start_copy(self):
+        """Returns the original shards, and the command that supersedes them without naming them."""
+        self.start(2)
+        self.write(b"first")
+        self.back_up()
+        original = dict(self.shards)
+        copies = [self.sharded.start_shard(number, [self.restore(number)]) for number in original]
+        return original, "shards create --supersede " + " ".join(group.node_list for group in copies)
+
+    def test_a_serving_cluster_stops_only_if_it_is_named_and_then_says_how_to_revive_it(self):
+        original, create = self.start_copy()
+        self.assertNotIn(original[2].node_list, self.cli("shards")[1])
+        self.refused(f"{create} --force", "add --predecessor")
+        create += f" --predecessor {self.cluster_id}"
+        summary = self.must(f"{create} --dry_run").splitlines()[:-1]
+        self.assertIn(f"  shard 2 stops serving: {original[2].node_list}", summary)
+        self.assertEqual(self.must(create).splitlines()[:-1], summary)
+        self.assertEqual([shard_state(group)["phase"] for group in original.values()], ["detached"] * 2)
+        self.must(create)
+
+        original[1].kill_all()
+        original[1].start()
+        advice = f"(?s)superseded by cluster .*{self.sharded.address_of(2)}.*first stop.*shards create --force"
+        self.eventually(lambda: re.search(advice, self.cli(f"doctor --nodes {original[1].node_list}")[1]), "a restarted node names the cause")
+        self.refused(f"export --out old.rdb --nodes {original[1].node_list}", "restored or outdated")
+        for number in original:
+            self.stop(number)
+        self.shards.update(original)
+        self.change("create --force", 1, 2)
+        self.assertEqual(self.read(), self.expected)
+
+    def test_a_firewall_fails_the_command_and_a_stopped_shard_does_not(self):
+        self.firewall = Firewall(self)
+        original, create = self.start_copy()
+        create += f" --predecessor {original[1].node_list}"
+        self.firewall.numbers[original[2].nodes[0]] = 9
+        self.firewall.block((1, 9), (9, 1))
+        self.refused(create, "could not stop the old one")
+        self.assertEqual([shard_state(group)["phase"] for group in self.groups], ["serving"] * 2 + ["detached"] * 2)
+        original[2].nodes[0].kill()
+        self.assertIn(f"keep them stopped: {original[2].node_list}", self.must(create))
+        self.assertEqual(self.most_grants(), 1)
+
+
 class CopyAtAnotherAddress(RunbookTestCase):
     def setUp(self):
         super().setUp()
@@ -265,6 +312,7 @@ class CopyAtAnotherAddress(RunbookTestCase):
 
 
 class DryRuns(RunbookTestCase):
+    @pytest.mark.ci
     def test_a_shard_1_that_others_expect_does_not_become_a_cluster(self):
         self.start(1)
         self.write(b"first")
@@ -272,7 +320,7 @@ class DryRuns(RunbookTestCase):
         self.sharded.add(2)
         self.must("shards rebalance")
         self.start_afresh(1, self.restore(1), "--wait_to_join")
-        self.eventually(lambda: "Other shards expect" in self.cli("doctor")[1], "shard 2 has called")
+        self.eventually(lambda: f"shard 2 at {self.sharded.address_of(2)}" in self.cli("doctor")[1], "the doctor names the sender")
         self.refused(f"shards create {self.sharded.address_of(1)} --dry_run", "other shards expect")
 
     def test_a_restore_that_cannot_record_its_predecessor_warns(self):
@@ -375,6 +423,17 @@ class Advice(RunbookTestCase):
         self.assertIn("12288-16383: owned by another shard", self.transcript)
         self.must("import saved.rdb --replace")
         self.assertEqual(self.read(), everything)
+
+    @pytest.mark.ci
+    def test_a_subdirectory_does_not_prove_that_moved_keys_are_lost(self):
+        self.start(2)
+        self.write(b"first")
+        self.back_up()
+        self.must("shards move 0-4095 --to 2")
+        self.assertIn("no usable archive of shard 1", self.must(f"restore archive/*{self.shards[2].shard_id()} --shard 2 --slots 0-4095,8192-16383 --out part.rdb"))
+        self.start_afresh(2, f"--import_rdb={self.folder}/part.rdb")
+        self.replace(2)
+        self.assertEqual(self.read(), self.backed_up)
 
     def test_one_shard_without_any_copy_does_not_block_the_others(self):
         self.start(3)

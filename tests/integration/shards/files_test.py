@@ -189,7 +189,7 @@ class FixedSlots(FilesTestCase):
         self.assertIn(f"\ncommon    {common['first']} to {common['last']}", offline("backup", "list", self.archive).stdout)
         for outside, edge in (("2001-01-01T00:00:00Z", "first"), ("2201-01-01T00:00:00Z", "last")):
             error = offline("restore", self.archive, "--out", f"{self.folder}/no.rdb", "--until", outside).stderr
-            self.assertIn(f"To restore all shards, use --until '{common[edge]}'", error)
+            self.assertIn(f"discard later writes, use --until '{common[edge]}'", error)
             self.assertEqual(len(self.restore(edge, "--until", common[edge])), 2)
         self.assertEqual(error.count("--before_index"), 2)
         self.assertEqual(len(self.restore("one", *re.search(r"--shard 2 --before_index \d+", error)[0].split())), 1)
@@ -271,7 +271,7 @@ class FixedSlots(FilesTestCase):
         self.assertEqual(len(self.cli("backup", "end", self.archive)["shards"]), 2)
         self.assertEqual(len(self.cli("backup", "expect", self.archive)["shards"]), 2)
         os.rename(archives[1], f"{self.folder}/lost")
-        self.assertIn("the other shards are missing", offline("restore", self.archive, "--out", f"{self.folder}/no.rdb").stderr)
+        self.assertIn("shard 2, which owns 8192 slots, is missing", offline("restore", self.archive, "--out", f"{self.folder}/no.rdb").stderr)
         listed = offline("backup", "list", self.archive).stdout
         self.assertIn("shard     2\nproblem   the shard has no archive", listed)
         self.assertIn("common    none (shard 2 has no usable archive)", listed)
@@ -306,7 +306,7 @@ class RecoveredShards(FilesTestCase):
         shutil.rmtree(first.nodes[0].data_dir)
         first.start()
         until(lambda: shard_state(first)["phase"] == "waiting", 10, "shard 2 reaches it")
-        self.assert_fails(second, "Other shards expect to find shard 1 at this address", "doctor", "--shard=1")
+        self.assert_fails(second, "expects its own shard 1 at this address", "doctor", "--shard=1")
         self.assert_fails(second, "has not joined", "status", "--shard=1")
         self.assert_fails(second, "shard 1 have not joined", "backup", "verify", self.archive)
         self.assert_fails(second, "shard 1 have not joined", "backup", "--to", self.archive)

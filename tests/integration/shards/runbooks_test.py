@@ -1,5 +1,6 @@
 """Combines each recovery procedure with each second circumstance. No lock may be granted twice, only announced writes may
-be lost, and "All is well" must be true. To run one pair: Search.test_restore_one_with_a_move."""
+be lost, deleted keys must stay deleted, and "All is well" must be true.
+To run one pair: Search.test_restore_one_with_a_move."""
 
 import functools
 import itertools
@@ -17,13 +18,15 @@ from tests.harness.shards import ShardedCluster
 
 pytestmark = pytest.mark.long
 
+DELETED_EARLY, DELETED_LATE = KEYS[:8], KEYS[8:16]  # on purpose, before and after the backup
+
 # --- the procedures
 
 
 def restore_one(test):
     test.start_afresh(2, test.restore(2))
     test.replace(2)
-    test.assertNotIn(None, test.expected.values(), "the backup has every key")
+    test.assertLessEqual({key for key in KEYS if test.expected[key] is None}, {*DELETED_EARLY, *DELETED_LATE}, "the backup has all others")
 
 
 def restore_the_first(test):
@@ -105,13 +108,23 @@ def fail_over_to_a_standby(test):
     test.change("create --supersede", *test.shards)
 
 
+def undo_a_deletion(test):
+    test.change("move 0-4095 --to 3 --patience_s=10")  # the keys must go to their present owners
+    test.delete(KEYS[20:30])
+    test.must(f"restore archive --cluster_id {test.cluster_id} --out undo.rdb")
+    test.must("import undo*.rdb --match 'key:2?'")
+    test.expected.update({key: test.backed_up[key] for key in KEYS[20:30]})
+
+
 # --- the circumstances. Each calls begin(), which starts the cluster, and age(), which backs it up and then writes again.
 
 
 def age(test):
     test.write(b"backed up")
+    test.delete(DELETED_EARLY)
     test.back_up()
     test.write(b"latest")
+    test.delete(DELETED_EARLY + DELETED_LATE)
 
 
 def a_blocked_link(test, begin):
@@ -185,7 +198,7 @@ def a_change_stream(test, begin):
 
 
 PROCEDURES = (restore_one, restore_the_first, force_one, start_one_empty, undo_a_replacement, roll_back_in_place, restore_elsewhere,
-              force_all, grow, roll_back_with_the_script, fail_over_to_a_standby)
+              force_all, grow, roll_back_with_the_script, fail_over_to_a_standby, undo_a_deletion)
 CIRCUMSTANCES = (a_move, a_rotated_password, a_reverted_shard, a_change_stream, an_unfinished_upgrade, an_added_shard,
                  another_cluster_in_the_archive, an_unfinished_migration, a_blocked_link)
 

@@ -27,12 +27,12 @@ class SwitchingBack(RunbookTestCase):
         self.write(b"first")
         self.back_up()
 
-    def supersede(self, flags=""):
+    def supersede(self):
         """Replaces the cluster by a restored one. Returns the shards that have stopped serving."""
         original = dict(self.shards)
         for number in original:
             self.sharded.start_shard(number, [self.restore(number)])
-        self.must(f"shards create --supersede {flags} {addresses(self.shards)}")
+        self.must(f"shards create --supersede --predecessor {original[1].node_list} {addresses(self.shards)}")
         for group in original.values():
             self.await_detached(group)
         return original
@@ -61,7 +61,7 @@ class SwitchingBack(RunbookTestCase):
         self.must("restore archive --shard 1 --out own.rdb")
         self.write(b"second")
         original = self.supersede()
-        stopped = self.supersede(f"--predecessor {self.shards[1].node_list}")
+        stopped = self.supersede()
         for flags in (
             "",
             "--supersede",
@@ -140,7 +140,7 @@ class SwitchingBack(RunbookTestCase):
         self.back_up()  # so that the archives overlap in time
         archive = Path(self.folder, json.loads(self.must("backup list archive --shard 2 --json"))["archive"])
         min(archive.glob("snapshot-*"), key=lambda file: int(file.name.split("-")[1])).unlink()
-        self.refused(f"restore archive --until {too_early} --out no.rdb", "To restore all shards, use --until")
+        self.refused(f"restore archive --until {too_early} --out no.rdb", "discard later writes, use --until")
 
     def test_a_shard_that_is_lost_before_its_next_backup_is_imported(self):
         self.switch_back(self.supersede())

@@ -160,7 +160,7 @@ void ShardWorld::check_owners(SimNode& node) {
   // A follower of shard 1 may hear the other shards before it has applied its own JOIN.
   if (shard.record().replaced || node.replica().gossip().is_disputed()) {
     return fail(fmt::format("node {} has suspended the healthy shard {}: {}", node.id(),
-                            node.shard(), node.replica().gossip().suspension()));
+                            node.shard(), node.replica().gossip().suspension().text));
   }
   const bool committed = state.databases().undo().is_committed(shard.changed_at());
   // A follower may be in the middle of its last entry.

@@ -41,7 +41,10 @@ has_survivor() {
 join_shards() {
   survey || return
   flags=''
-  if [ "$SUPERSEDE" = true ] && [ -n "$restored$unsharded" ]; then flags=--supersede; fi
+  if [ -n "$restored$unsharded" ]; then
+    [ "$SUPERSEDE" != true ] || flags=--supersede
+    for name in $PREDECESSOR; do flags="$flags --predecessor $name"; done
+  fi
   if [ -n "$founds" ] && [ -n "$outdated" ]; then
     echo "Shard $outdated was superseded, replaced or reverted, so this job will not make it serve again. Run 'raftkv-cli doctor'."
     return 1

@@ -19,21 +19,28 @@ count_ready_in_all_shards() {
 }
 
 [ "$(count_ready_in_all_shards)" = 0 ] || cluster_runs
+planned=1
 case "$FROM" in
-  s3://*.rdb)
-    rclone copyto --s3-env-auth --s3-region="${AWS_REGION:-}" --s3-endpoint="${AWS_ENDPOINT_URL:-}" ":s3:${FROM#s3://}" /tmp/dump.rdb
+  *.rdb) ;;
+  *)
+    plan="$(raftkv-cli restore --plan --json --from "$FROM" --cluster_id "$CLUSTER_ID" "$@")"
+    planned="$(printf '%s\n' "$plan" | grep -oE '"shard":[0-9]+' | cut -d : -f 2 | xargs)"
+    CLUSTER_ID="$(printf '%s\n' "$plan" | sed -E 's/.*"cluster_id":"([^"]*)".*/\1/')"
     ;;
-  *.rdb) rclone copyto "$FROM" /tmp/dump.rdb ;;
-  *) raftkv-cli restore --from "$FROM" --out /tmp/dump.rdb "$@" ;;
 esac
-[ ! -e /tmp/dump.rdb ] || mv /tmp/dump.rdb /tmp/dump.shard-1.rdb
-set -- /tmp/dump.shard-*.rdb
-for shard in $(seq "$SHARDS"); do
-  if [ $# != "$SHARDS" ] || [ ! -e "/tmp/dump.shard-$shard.rdb" ]; then
-    echo "The number of shards in the backup is $#, but shards is set to $SHARDS. They must match. Restored files: $*" >&2
-    exit 1
-  fi
-  transfer /tmp/served moveto "/tmp/dump.shard-$shard.rdb" ":crypt:$shard.rdb"
+if [ "$planned" != "$(seq -s ' ' "$SHARDS")" ]; then
+  echo "The backup has the shards with the numbers $planned, but shards is set to $SHARDS. They must match." >&2
+  exit 1
+fi
+for shard in $planned; do
+  case "$FROM" in
+    s3://*.rdb)
+      rclone copyto --s3-env-auth --s3-region="${AWS_REGION:-}" --s3-endpoint="${AWS_ENDPOINT_URL:-}" ":s3:${FROM#s3://}" /tmp/dump.rdb
+      ;;
+    *.rdb) rclone copyto "$FROM" /tmp/dump.rdb ;;
+    *) raftkv-cli restore --from "$FROM" --cluster_id "$CLUSTER_ID" --shard "$shard" --out /tmp/dump.rdb "$@" ;;
+  esac
+  transfer /tmp/served moveto /tmp/dump.rdb ":crypt:$shard.rdb"
 done
 RCLONE_PASS="$(restore_key login)" rclone serve webdav /tmp/served --config=/dev/null --addr=:8080 --user=node &
 

@@ -13,5 +13,7 @@ spec:
       restartPolicy: Never
       {{- /* The keys that move pass through this pod. */}}
       {{- $pod := dict "root" . "script" "join.sh" "resources" (dict "requests" (dict "cpu" "100m" "memory" "256Mi")) }}
-      {{- include "raftkv.clientPod" (set $pod "env" (dict "SURVIVOR" .Values.recovery.survivor "SUPERSEDE" (toString .Values.recovery.supersede))) | nindent 6 }}
+      {{- $recovery := .Values.recovery }}
+      {{- $env := dict "SURVIVOR" $recovery.survivor "SUPERSEDE" (toString $recovery.supersede) "PREDECESSOR" ($recovery.predecessor | default "") }}
+      {{- include "raftkv.clientPod" (set $pod "env" $env) | nindent 6 }}
 {{- end }}

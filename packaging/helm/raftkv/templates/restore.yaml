@@ -31,7 +31,7 @@ spec:
       {{- with $restore.until }}{{ $args = concat $args (list "--until" .) }}{{ end }}
       {{- with $restore.beforeIndex }}{{ $args = concat $args (list "--before_index" (int64 . | toString)) }}{{ end }}
       {{- $from := empty $restore.claim | ternary $restore.from (print "/backup/" ($restore.from | default "archive")) }}
-      {{- $pod := dict "root" . "script" "restore.sh" "args" $args "env" (dict "FROM" $from "RESTORE" $id) "port" 8080 }}
+      {{- $pod := dict "root" . "script" "restore.sh" "args" $args "env" (dict "FROM" $from "RESTORE" $id "CLUSTER_ID" ($restore.clusterId | default "")) "port" 8080 }}
       {{- $_ := merge $pod (dict "resources" .Values.resources "secret" ($restore.existingSecret | default .Values.backup.existingSecret)) }}
       {{- $shared := and .Values.backup.enabled (not .Values.backup.to) (eq $restore.claim (print $name "-backup")) }}
       {{- include "raftkv.clientPod" (merge $pod (dict "claim" $restore.claim "readOnly" true "besideBackup" $shared)) | nindent 6 }}

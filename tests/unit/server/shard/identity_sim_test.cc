@@ -224,8 +224,10 @@ class IdentityWorld final : public Clusters {
   void check_owners() {
     const Topology known = listing();
     for (Shard* group : groups)
-      ASSERT_EQ(group->node.replica().gossip().suspension(), "") << "no group is reverted\n"
-                                                                 << states();
+      ASSERT_EQ(group->node.replica().gossip().suspension().text.find("reverted"),
+                std::string::npos)
+          << "no group is reverted\n"
+          << states();
     for (uint16_t slot = 0; slot < kSlotCount; slot += kBlock)
       ASSERT_LE(servers_of(slot, known).size(), 1U) << "slot " << slot << "\n" << states();
   }
