@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "base/error.h"
-#include "base/glob.h"
+#include "base/pattern/glob.h"
 #include "base/shard/change_rule.h"
 #include "base/shard/slots.h"
 #include "client/admin/cluster_probe.h"

@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "base/glob.h"
+#include "base/pattern/glob.h"
 #include "server/command/core/local_text.h"
 #include "server/command/core/version.h"
 #include "server/command/info/info.h"

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "base/error.h"
-#include "base/glob.h"
+#include "base/pattern/glob.h"
 #include "server/command/acl/categories.h"
 
 namespace raftkv::server::acl {

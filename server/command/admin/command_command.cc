@@ -4,7 +4,7 @@
 #include <optional>
 #include <vector>
 
-#include "base/glob.h"
+#include "base/pattern/glob.h"
 #include "server/command/core/describe.h"
 #include "server/command/core/doc_args.h"
 #include "server/command/core/host.h"

@@ -6,7 +6,7 @@
 #include <span>
 #include <string_view>
 
-#include "base/glob.h"
+#include "base/pattern/glob.h"
 #include "server/command/args/arg_reader.h"
 #include "server/command/core/command.h"
 

@@ -6,7 +6,7 @@
 #include <ranges>
 #include <set>
 
-#include "base/glob.h"
+#include "base/pattern/glob.h"
 #include "server/command/config/one_node.h"
 #include "server/command/config/shared_setting.h"
 #include "server/command/core/doc_args.h"

@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "base/glob.h"
+#include "base/pattern/glob.h"
 #include "server/command/core/host.h"
 #include "server/command/core/local_text.h"
 #include "server/command/pubsub/subscriptions.h"

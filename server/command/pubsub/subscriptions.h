@@ -15,7 +15,7 @@
 #include <string>
 #include <string_view>
 
-#include "base/glob.h"
+#include "base/pattern/glob.h"
 #include "resp/reply_writer.h"
 
 namespace raftkv::server {

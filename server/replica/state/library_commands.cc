@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "base/check.h"
-#include "base/glob.h"
+#include "base/pattern/glob.h"
 #include "server/command/core/local_text.h"
 #include "server/command/core/subcommand_text.h"
 #include "server/command/scripting/function_commands.h"

@@ -1,6 +1,6 @@
 // Patterns of KEYS, SCAN and COMMAND LIST.
 
-#include "base/glob.h"
+#include "base/pattern/glob.h"
 
 #include <fnmatch.h>
 #include <gtest/gtest.h>

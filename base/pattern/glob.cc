@@ -1,4 +1,4 @@
-#include "base/glob.h"
+#include "base/pattern/glob.h"
 
 #include <fmt/format.h>
 
