@@ -286,8 +286,12 @@ bool ClientConnection::execute_next(std::string_view& input) {
   }
   if (execution == Execution::kHangUp) hang_up();
   if (!logged_in_) on_login();
-  if (was_authenticated && !sink_->state().authenticated)
-    anonymous_since_ms_ = uv_now(context_.loop);  // RESET
+  if (was_authenticated && !sink_->state().authenticated) {  // RESET, RAFT.PROXY ATTACH
+    anonymous_since_ms_ = uv_now(context_.loop);
+    // The login was that of the proxy, whose client may be a stranger.
+    if (is_sidecar_link() && std::exchange(logged_in_, false))
+      context_.not_logged_in.push(*this, source_of_formatted(address()));
+  }
   input.remove_prefix(parser.consumed());
   if (sink_->state().close_after_reply) no_more_requests();
   return phase_ == Phase::kOpen && !killed_;

@@ -42,6 +42,15 @@ bool only_deletes_keys(const Item& item, const StateMachine& state) {
   });
 }
 
+// A sidecar proxy needs a session even to delete keys. The session table has its own limits.
+bool only_opens_sessions(const Item& item) {
+  bool opens = true;
+  for_each_command(item.records(), [&opens](const CommandSpec& spec, Args, uint32_t) {
+    opens &= spec.operation == StateOperation::kOpenSession || &spec == &evict_command();
+  });
+  return opens;
+}
+
 bool has_expired_keys(const Item& item, const StateMachine& state) {
   return data::is_due(state.next_expiry(), item.replay_inputs().time_ms());
 }
@@ -73,7 +82,7 @@ void Evictions::make_room(Item& item, size_t used_before) {
   // Consumers need memory for their pending lists, or they could not relieve a change stream.
   if (item.memory_class() == MemoryClass::kSlack &&
       (memory_.used() <= most + excess_of_change_streams(state_) ||
-       only_deletes_keys(item, state_))) {
+       only_deletes_keys(item, state_) || only_opens_sessions(item))) {
     return;
   }
   item.stop(kTooMuchDataError);
