@@ -5,6 +5,7 @@
 
 #include <fmt/format.h>
 
+#include <array>
 #include <cstdint>
 #include <optional>
 #include <span>
@@ -16,6 +17,8 @@
 namespace raftkv::resp::sidecar {
 
 inline constexpr uint32_t kClusterVersion = 3;
+// From this cluster version on, subscriptions and watches survive a leader change.
+inline constexpr uint32_t kResumptionVersion = 4;
 inline constexpr size_t kSecretBytes = 32;
 // RAFT.PROXY RENEW acknowledges the replies of at most this many connections.
 inline constexpr size_t kAcknowledgementsMax = 4096;
@@ -24,11 +27,25 @@ inline constexpr uint64_t kClosed = UINT64_MAX;
 
 // REPLAY count: these requests rebuild the connection's state. They get no number and no reply.
 inline constexpr std::string_view kReplay = "REPLAY";
-// START number status blocked_ms: the next request has this number, and has already been blocked
-// for this long. `status` is that of the last reply.
+// RESUME checkpoint: the following two directives restore state as of this checkpoint.
+inline constexpr std::string_view kResume = "RESUME";
+// RESUBSCRIBE command name, with one of kSubscribeCommands.
+inline constexpr std::string_view kResubscribe = "RESUBSCRIBE";
+inline constexpr std::array<std::string_view, 3> kSubscribeCommands = {"subscribe", "psubscribe",
+                                                                       "ssubscribe"};
+// REWATCH database existed key
+inline constexpr std::string_view kRewatch = "REWATCH";
+// START number status blocked_ms features: the next request has this number, and has already been
+// blocked for this long. `status` is that of the last reply.
 inline constexpr std::string_view kStart = "START";
 // SEND session acknowledged first count: the proxy has all replies below `acknowledged`.
 inline constexpr std::string_view kSend = "SEND";
+
+// What the proxy asks for. Release 1.2 neither sends nor reads these bits.
+enum Feature : uint8_t {
+  kResumesWatches = 1 << 0,
+  kResumesSubscriptions = 1 << 1,  // the link's own messages are then logged
+};
 
 enum class FrameKind : char {
   kReply = 'R',      // exactly one for each request; its body may be empty. `detail`: Status bits
@@ -40,6 +57,11 @@ enum class FrameKind : char {
   kAttached = 'K',   // no unanswered request has taken effect. `detail`: 1 if a login is needed
   kForgotten = 'F',  // instead of kAttached: the session is gone, so their outcome is unknown
   kRefused = 'X',    // the state could not be restored, and no request has run
+  // The others are sent only for a Feature, and are never stored in a receipt.
+  kMessage = 'M',     // a part of a published message; it counts only if a kCheckpoint follows
+  kCheckpoint = 'C',  // for RESUME; empty: there is none. `detail`: 1 if as of the next kReply
+  kSubscribed = 'U',  // the request of the next kReply has changed the subscriptions
+  kWatched = 'W',     // REWATCH directives for the keys that the next kReply adds
 };
 
 // The state of a connection after a reply.
@@ -49,7 +71,7 @@ enum Status : uint8_t {
   kWatching = 1 << 2,
   kCaching = 1 << 3,  // the client expects invalidation messages
   kSilent = 1 << 4,   // CLIENT REPLY OFF or SKIP
-  kPinned = 1 << 5,   // another link cannot continue this one, as with a subscription
+  kPinned = 1 << 5,   // another link cannot continue this one, as with MONITOR
   kClosing = 1 << 6,  // this is the last reply
   kStored = 1 << 7,   // the session has a receipt that needs an acknowledgement
 };

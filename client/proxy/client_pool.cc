@@ -148,6 +148,11 @@ void ClientPool::enforce_memory_limit() {
   }
 }
 
+bool ClientPool::awaits_resumption() const {
+  return std::ranges::any_of(
+      clients_, [](const auto& entry) { return entry.second.connection.awaits_resumption(); });
+}
+
 void ClientPool::drain() {
   listener_.reset();
   for (auto& [id, client] : clients_) client.connection.drain();

@@ -21,6 +21,8 @@ class ClientPool {
   // Ends all connections now.
   void abort();
 
+  // True if the leader has yet to resume some subscriber.
+  bool awaits_resumption() const;
   size_t size() const { return clients_.size(); }
   size_t memory() const { return memory_; }
   uint64_t accepted() const { return last_id_; }

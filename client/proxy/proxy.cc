@@ -21,7 +21,8 @@ volatile std::sig_atomic_t stop_requested = 0;
 ProxyContext make_context(const ProxyPlan& plan) {
   ProxyContext context{.secret = std::string(resp::sidecar::kSecretBytes, '\0'),
                        .login = encode_login(plan.login.command()),
-                       .outcome_timeout_ms = plan.outcome_timeout_ms};
+                       .outcome_timeout_ms = plan.outcome_timeout_ms,
+                       .logs_messages = plan.logs_messages};
   const int error = getentropy(context.secret.data(), context.secret.size());
   RAFTKV_CHECK(error == 0, "could not get random bytes from the kernel");
   // A request is in several buffers at once.
@@ -69,7 +70,7 @@ class Proxy {
   void tick() {
     environment_.read_clock();
     finder_.tick();
-    keeper_.tick(finder_.leader());
+    keeper_.tick(finder_.leader(), [this] { return clients_.awaits_resumption(); });
     if (stop_requested != 0) return shut_down();
     if (environment_.context.route.term == 0 && !was_ready_ && !finder_.refusal().empty())
       result_ = make_error(ErrorCode::kRefused, finder_.refusal());

@@ -21,6 +21,7 @@ struct ProxyPlan {
   Login login{};
   uint64_t node_timeout_ms = 0;  // for the proxy's own requests
   uint64_t outcome_timeout_ms = 0;
+  bool logs_messages = true;
   uint64_t memory_bytes_max = 0;  // of all connections and their buffers
   std::function<void()> on_ready{};
   std::function<void(const std::string&)> log{};

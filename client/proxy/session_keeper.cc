@@ -11,6 +11,7 @@ namespace {
 
 constexpr uint64_t kSessionTtlMinMs = 120'000;
 constexpr uint64_t kRenewalMs = 2000;
+constexpr uint64_t kResumptionMsMax = 5000;
 constexpr uint64_t kAcknowledgementMs = 200;
 // More than the session table has room for with its default limit.
 constexpr size_t kQueuedAcknowledgementsMax = 1'500'000;
@@ -27,13 +28,20 @@ void SessionKeeper::acknowledge(uint64_t connection, uint64_t number) {
   if (acknowledgements_.size() < kQueuedAcknowledgementsMax) acknowledgements_[connection] = number;
 }
 
-void SessionKeeper::tick(const Target& leader) {
+void SessionKeeper::tick(const Target& leader, const std::function<bool()>& awaits_resumption) {
   // A write that is sent in an expired session would get UNKNOWN, so it waits for the next one.
   if (environment_.context.now_ms - renewed_at_ms_ > ttl_ms_ / 2) route_.session = 0;
-  if (std::exchange(epoch_, route_.epoch) != route_.epoch) channel_.reset();
+  if (std::exchange(epoch_, route_.epoch) != route_.epoch) {
+    channel_.reset();
+    new_leader_since_ms_ = environment_.context.now_ms;
+    problem_.clear();
+  }
   channel_.check_timeout();
   if (channel_.busy() || !route_.reachable) return;
-  const bool urgent = route_.session == 0 || closing_ ||
+  if (new_leader_since_ms_ && route_.session != 0 &&
+      environment_.context.now_ms < *new_leader_since_ms_ + kResumptionMsMax && awaits_resumption())
+    return;
+  const bool urgent = new_leader_since_ms_ || route_.session == 0 || closing_ ||
                       acknowledgements_.size() >= resp::sidecar::kAcknowledgementsMax;
   const uint64_t interval_ms =
       urgent || !acknowledgements_.empty() ? kAcknowledgementMs : kRenewalMs;
@@ -69,6 +77,7 @@ void SessionKeeper::renew(const Target& leader) {
       id_ = 0;
     }
     route_.session = id_;
+    new_leader_since_ms_.reset();
     renewed_at_ms_ = environment_.context.now_ms - channel_.elapsed_ms();
     for (const auto& [connection, number] : sent) {
       if (acknowledgements_.at(connection) == number) acknowledgements_.erase(connection);

@@ -2,7 +2,9 @@
 // thread only.
 #pragma once
 
+#include <functional>
 #include <map>
+#include <optional>
 
 #include "client/proxy/node_channel.h"
 
@@ -12,8 +14,9 @@ class SessionKeeper {
  public:
   explicit SessionKeeper(Environment& environment);
 
-  // Call this every few milliseconds.
-  void tick(const Target& leader);
+  // Call this every few milliseconds. The first renewal tells a new leader that all subscribers
+  // have resumed, so it is delayed while awaits_resumption() is true.
+  void tick(const Target& leader, const std::function<bool()>& awaits_resumption);
   // Queues the result of ProxiedConnection::take_acknowledgement() for the next renewal.
   void acknowledge(uint64_t connection, uint64_t number);
   // Makes later ticks close the session.
@@ -29,7 +32,8 @@ class SessionKeeper {
   Route& route_;
   const uint64_t ttl_ms_;
   NodeChannel channel_;
-  uint64_t epoch_ = 0;  // of the route that the channel uses
+  uint64_t epoch_ = 0;                           // of the route that the channel uses
+  std::optional<uint64_t> new_leader_since_ms_;  // until the first renewal there
   uint64_t id_ = 0;
   uint64_t renewed_at_ms_ = 0;
   std::map<uint64_t, uint64_t> acknowledgements_;  // by connection

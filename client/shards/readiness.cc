@@ -79,7 +79,8 @@ Result<std::string> check_programs_ready(ShardAdmin& single, bool force) {
   return std::unexpected(fmt::format(
       "adding a second shard would break applications that use this cluster. At least {} made "
       "since the nodes started would have failed, and there {} {} on the standalone and Sentinel "
-      "ports. With multiple shards, applications need a Redis Cluster client, and all keys in a "
+      "ports or from sidecar proxies. With multiple shards, applications need a Redis Cluster "
+      "client, and all keys in a "
       "command, transaction or script must share a hash tag. SWAPDB is rejected, as are changes to "
       "users, functions or settings inside MULTI.\n"
       "{}To retest an application after fixing it, run CONFIG RESETSTAT on each node, then run the "

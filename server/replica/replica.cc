@@ -24,15 +24,15 @@ Replica::Replica(ReplicaOptions options, const raft::RecoveredState& recovered,
       read_barrier_(consensus_, gates_),
       batches_(consensus_, state_.databases().undo(), gates_, read_barrier_,
                [this] { return access_.has_unannounced_change(); }),
-      pub_sub_(consensus_, members_, shard_peers_, gates_, state_),
-      observers_(consensus_, state_, gates_, pub_sub_.subscriptions()),
+      pub_sub_(consensus_, members_, shard_peers_, gates_, state_, delivery_),
+      observers_(consensus_, state_, gates_, history_, delivery_),
       feed_(consensus_, state_, memory_, dataset_, snapshots, gates_, batches_),
       executor_(consensus_, state_, memory_, dataset_, leadership_, gates_, read_barrier_, batches_,
                 observers_, pub_sub_, monitors_, feed_, pause_),
       digests_(consensus_, state_, memory_, dataset_, members_, leadership_, executor_),
       poison_recovery_(consensus_, state_, dataset_, members_, leadership_, poison_vote_, reader),
       applier_(consensus_, state_, dataset_, batches_, observers_, digests_, poison_vote_,
-               executor_, defragmenter_, recovered.last_index),
+               executor_, defragmenter_, recovered),
       replay_lag_(consensus_, state_, dataset_, members_) {
   state_.databases().set_count(options_.databases);
   state_.databases().set_cluster_version(options_.cluster_version_max);  // until the log says
@@ -165,6 +165,7 @@ void Replica::loaded(LoadedState state) {
   consensus_.begin_turn();
   if (!dataset_.awaits(state.meta)) return;
   dataset_.load(std::move(state));
+  history_.restart_after(state_.applied_index());
   observers_.tracking().all_changed();  // for BCAST clients that have come meanwhile
   if (std::exchange(installing_, false)) observers_.snapshot_installed();
 }
@@ -179,6 +180,7 @@ bool Replica::install(const raft::SnapshotMeta& meta) {
   executor_.stop_script(leadership_.redirect(0));
   digests_.forget();
   applier_.forget();
+  observers_.before_snapshot_install();
   dataset_.install(meta);
   observers_.tracking().all_changed();
   installing_ = true;
@@ -202,7 +204,7 @@ raft::MonotonicUs Replica::next_deadline() const {
                    batches_.next_deadline(), executor_.next_deadline(), pub_sub_.next_deadline(),
                    observers_.key_waits().next_deadline(), replication_waits_.next_deadline(),
                    turn_waits_.next_deadline(), feed_.next_deadline(), gossip_.next_deadline(),
-                   logins_.next_deadline(),
+                   logins_.next_deadline(), sidecar_links_.next_deadline(),
                    turn_waits_.empty() ? UINT64_MAX : pause_.next_change(monotonic_us())});
 }
 

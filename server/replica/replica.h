@@ -9,7 +9,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <map>
 #include <memory>
 #include <string_view>
 #include <vector>
@@ -21,6 +20,7 @@
 #include "server/replica/apply/poison_recovery.h"
 #include "server/replica/apply/replay_lag.h"
 #include "server/replica/clock/clock_sync.h"
+#include "server/replica/execute/sidecar_links.h"
 #include "server/replica/group/member_versions.h"
 #include "server/replica/observers/replication_waits.h"
 #include "server/replica/observers/turn_waits.h"
@@ -106,6 +106,8 @@ class Replica {
   Gates& gates() { return gates_; }
   ReadBarrier& read_barrier() { return read_barrier_; }
   const WriteBatches& batches() const { return batches_; }
+  const EventHistory& history() const { return history_; }
+  LocalDelivery& delivery() { return delivery_; }
   PubSub& pub_sub() { return pub_sub_; }
   KeyObservers& observers() { return observers_; }
   ReplicationFeed& feed() { return feed_; }
@@ -120,8 +122,6 @@ class Replica {
   ClientPause& pause() { return pause_; }
   Monitors& monitors() { return monitors_; }
   TurnWaits& turn_waits() { return turn_waits_; }
-  // The current link of each connection of a sidecar proxy, by proxy key and connection number.
-  using SidecarLinks = std::map<std::pair<uint64_t, uint64_t>, Subscriber*>;
   SidecarLinks& sidecar_links() { return sidecar_links_; }
   ReplicationWaits& replication_waits() { return replication_waits_; }
 
@@ -182,6 +182,8 @@ class Replica {
   Gates gates_;
   ReadBarrier read_barrier_;
   WriteBatches batches_;
+  EventHistory history_{state_, gates_, options_.maxmemory};
+  LocalDelivery delivery_{history_};
   PubSub pub_sub_;
   KeyObservers observers_;
   ReplicationFeed feed_;
@@ -196,7 +198,7 @@ class Replica {
                                 options_.raft.random_seed};
   LoginConfirmation logins_{consensus_, state_, access_, shard_peers_, gates_, read_barrier_};
   TurnWaits turn_waits_;
-  SidecarLinks sidecar_links_;
+  SidecarLinks sidecar_links_{consensus_, state_, gates_, batches_, history_, executor_};
   ReplicationWaits replication_waits_;
   bool installing_ = false;   // the awaited snapshot is another member's
   uint64_t slot_losses_ = 0;  // ShardState::losses() at the last release_lost_slots()

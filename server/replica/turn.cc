@@ -112,6 +112,7 @@ void Replica::release_output() {
   feed_.end_turn(executor_.is_ready_leader());
   // Invalidations are queued behind the gates, and published messages emerge from them.
   observers_.end_turn({.batch = batches_.newest()});
+  sidecar_links_.refresh_checkpoints(leadership_.transferring());
   gates_.release();
   pub_sub_.end_turn();
   resume_waiting();
@@ -135,6 +136,7 @@ void Replica::begin_leading(raft::Term term) {
   clock_sync_.begin_leading();
   executor_.begin_leading();
   gossip_.begin_leading();
+  sidecar_links_.begin_leading();
 }
 
 // Undoes the writes that are not committed, and ends a paused script.
@@ -172,6 +174,7 @@ void Replica::lead() {
   leadership_.transfer_if_disk_full();
   if (!leadership_.transferring()) promote_learner();
   executor_.advance();
+  sidecar_links_.log_cutoffs();
   gossip_.write();
 }
 

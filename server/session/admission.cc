@@ -311,6 +311,10 @@ bool is_write_for_all_nodes(const CommandSpec& spec) {
          std::string_view(spec.tips).contains("request_policy:all_nodes");
 }
 
+bool inspects_subscriptions(const CommandSpec& spec) {
+  return (spec.flags & kPubsub) != 0 && !is_publish(spec) && !changes_subscriptions(spec);
+}
+
 bool is_in_subscriber_mode(const ClientState& client) {
   return client.protocol == resp::Protocol::kResp2 && client.subscriber != nullptr &&
          client.subscriber->subscribed_to_any();

@@ -101,6 +101,8 @@ inline constexpr char kNoAuthError[] = "NOAUTH Authentication required.";
 // True for SCRIPT LOAD and SCRIPT FLUSH. Cluster clients send them to each node, as COMMAND INFO
 // asks, and follow no redirect. So a follower forwards them to its leader.
 bool is_write_for_all_nodes(const CommandSpec& spec);
+// True for the subcommands of PUBSUB.
+bool inspects_subscriptions(const CommandSpec& spec);
 // In RESP2 a subscribed client can't tell a reply from a message, so it may send only commands with
 // kAllowSubscribed. The others get this error.
 bool is_in_subscriber_mode(const ClientState& client);

@@ -63,6 +63,9 @@ bool CommandWait::can_resume() {
       return !replica_.access().is_changing(client_.login);
     case WaitReason::kBus:
       return !replica_.pub_sub().full();
+    case WaitReason::kSubscribers:
+      return !replica_.sidecar_links().hides_counts() ||
+             replica_.sidecar_links().lacks_disk_space() || admission.busy();
     case WaitReason::kHandoff:
       return !admission.expects_handoff();
     case WaitReason::kSuccessor:

@@ -26,6 +26,10 @@ bool needs_latest_users(const CommandSpec& spec) {
   return spec.audited || copies_files || is_publish(spec);
 }
 
+bool may_publish(const CommandSpec& spec) {
+  return is_publish(spec) || (spec.runs_script() && !spec.is_write());
+}
+
 }  // namespace
 
 // After Execution::kWait the caller presents the same command again. Unless the command has already
@@ -79,9 +83,12 @@ inline std::optional<Execution> Dispatcher::intercept(const Verdict& verdict, Ar
   if (replica.access().may_lack_changes()) [[unlikely]] {
     if (const std::optional<Execution> held = await_latest_users(spec, args)) return held;
   }
-  const bool may_publish =
+  const bool publishes =
       is_publish(spec) || (context_.requester.scripts_publish && spec.runs_script());
-  if (may_publish && replica.pub_sub().full()) return context_.wait.begin(WaitReason::kBus);
+  if (publishes && replica.pub_sub().full()) return context_.wait.begin(WaitReason::kBus);
+  if (replica.history().active()) [[unlikely]] {
+    if (const std::optional<Execution> held = await_subscribers(spec, args)) return held;
+  }
 
   // The command may change the whole cluster. These cases have effects, so they follow the waits.
   if (is_config_set(spec)) [[unlikely]] {
@@ -113,6 +120,29 @@ Execution Dispatcher::pass_to_replica_link(Args args) {
 // A client of the standalone port must be connected to the leader.
 bool Dispatcher::must_disconnect() const {
   return context_.client.standalone && !context_.replica.is_leader();
+}
+
+// Delays a command that could reveal the absence of a subscriber that may still resume. Returns
+// nothing if it may run.
+std::optional<Execution> Dispatcher::await_subscribers(const CommandSpec& spec, Args args) {
+  const bool is_exec = (spec.flags & kEndsMulti) != 0;
+  if (context_.multi.active() && !is_exec) return std::nullopt;
+  const auto runs = [&](bool (*matches)(const CommandSpec&)) {
+    return is_exec ? context_.multi.any(matches) : matches(spec);
+  };
+  const bool inspects = runs(inspects_subscriptions);
+  if (!inspects && !(context_.sidecar && context_.sidecar->logs_messages() && runs(may_publish)))
+    return std::nullopt;
+  // A leader whose commits have stalled cannot confirm that it still has the subscribers.
+  if (inspects && context_.sidecar && !context_.replica.executor().is_ready_leader())
+    return context_.wait.begin(WaitReason::kWritable);
+  SidecarLinks& links = context_.replica.sidecar_links();
+  links.log_cutoffs();
+  if (!links.hides_counts()) return std::nullopt;
+  if (!links.lacks_disk_space()) return context_.wait.begin(WaitReason::kSubscribers);
+  // Read-only scripts must keep working on a full disk.
+  if (!inspects) return std::nullopt;
+  return reject({.error = std::string(kDiskFullError), .spec = &spec}, args);
 }
 
 // What CLIENT PAUSE makes the command wait for.
@@ -282,7 +312,10 @@ Execution Dispatcher::run_local(const CommandSpec& spec, Args args) {
   if (changes_subscriptions(spec) || context_.client.reply_mode == ReplyMode::kOn) {
     context_.replies.set_silent(false);
   }
-  context_.replies.add(reply);
+  // The proxies may already have moved their subscribers to a new leader.
+  const bool confirms = inspects_subscriptions(spec) && context_.replica.history().active();
+  context_.replies.add(reply,
+                       {confirms ? context_.replica.executor().linearizable_read_gate() : Gate{}});
   return Execution::kDone;
 }
 

@@ -37,6 +37,7 @@ class Dispatcher {
   // Inlined, because every command passes through its tests.
   [[gnu::always_inline]] inline std::optional<Execution> intercept(const Verdict& verdict,
                                                                    Args args);
+  std::optional<Execution> await_subscribers(const CommandSpec& spec, Args args);
   WaitReason pause_for(const CommandSpec& spec, Args args) const;
   std::optional<Execution> rewrite_config_set(const CommandSpec& spec, Args args);
   Execution set_shared(const CommandSpec& spec, Args args, Args setting);

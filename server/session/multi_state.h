@@ -33,6 +33,7 @@ class MultiState {
     client_.multi_queued = static_cast<int>(specs_.size());
     client_.multi_bytes = commands_.size();
   }
+  void add_needs(Needs needs) { needs_ |= needs; }
   // Accounts for a key in a condition of EXEC, which only the leader evaluates.
   void add_condition(std::string_view key) {
     if (!slot_) slot_ = key_slot(key);

@@ -106,7 +106,8 @@ void ReplyQueue::add_text(std::string_view reply, const Outcome& outcome, uint16
 }
 
 void ReplyQueue::add_framed(resp::ReplyBuffer& reply, const Outcome& outcome) {
-  const auto head = closed() || cut_off_ ? std::nullopt : framer_->frame_reply(reply, silent_);
+  const auto head =
+      closed() || cut_off_ ? std::nullopt : framer_->frame_reply(reply, silent_, outcome.gate);
   if (!head || silent_) reply.clear();
   if (!head) return;
   replica_.memory().count_reply(reply);
@@ -141,7 +142,7 @@ void ReplyQueue::on_roll_back(std::function<void()> undo) {
   if (!drained()) undo_ = std::move(undo);
 }
 
-bool ReplyQueue::push(PushMessage& message) {
+bool ReplyQueue::push(PushMessage& message, resp::sidecar::FrameKind frame) {
   const size_t bytes =
       message.bytes.size() + (framer_ != nullptr ? resp::sidecar::kHeaderBytes : 0);
   const size_t unread = output_.empty() ? 0 : unread_push_bytes_;
@@ -151,7 +152,7 @@ bool ReplyQueue::push(PushMessage& message) {
   const Part part{.gate = replica_.gates().push_gate(), .bytes = bytes, .kind = Kind::kPush};
   resp::ReplyBuffer& out = begin(part);
   if (framer_ != nullptr) [[unlikely]]
-    out.text() += frame_header(resp::sidecar::FrameKind::kPush, message.bytes.size());
+    out.text() += frame_header(frame, message.bytes.size());
   replica_.memory().append_message(message, out);
   return true;
 }

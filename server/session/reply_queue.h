@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "resp/reply_buffer.h"
+#include "resp/sidecar_protocol.h"
 #include "server/command/pubsub/subscriptions.h"
 #include "server/replica/execute/executor.h"
 #include "server/replica/write/gates.h"
@@ -27,7 +28,8 @@ bool is_redirect(std::string_view error);
 class ReplyFramer {
  public:
   // Returns the bytes that precede the reply, or nothing to drop it. A `silent` reply is not sent.
-  virtual std::optional<std::string> frame_reply(const resp::ReplyBuffer& reply, bool silent) = 0;
+  virtual std::optional<std::string> frame_reply(const resp::ReplyBuffer& reply, bool silent,
+                                                 Gate gate) = 0;
 
  protected:
   ~ReplyFramer() = default;
@@ -70,8 +72,8 @@ class ReplyQueue final : private GatedOutput {
   bool may_roll_back_connection() const { return undo_ != nullptr; }
 
   // Adds a pub/sub or invalidation message, held until Gates::push_gate() opens. False if the
-  // client has too many unread messages, or there is no memory.
-  bool push(PushMessage& message);
+  // client has too many unread messages, or there is no memory. `frame` applies after set_framer().
+  bool push(PushMessage& message, resp::sidecar::FrameKind frame);
 
   // True if no reply waits.
   bool drained() const { return requester_.client.outstanding == 0; }

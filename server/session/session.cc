@@ -1,5 +1,6 @@
 #include "server/session/session.h"
 
+#include <optional>
 #include <utility>
 
 #include "base/check.h"
@@ -33,8 +34,8 @@ Execution Session::execute(Args args) {
   if (link == nullptr) [[likely]]
     return dispatcher_.execute(args);
   context_.replica.consensus().begin_turn();
-  return link->begin_request(args) ? link->end_request(dispatcher_.execute(args))
-                                   : Execution::kDone;
+  if (const std::optional<Execution> handled = link->begin_request(args)) return *handled;
+  return link->end_request(dispatcher_.execute(args));
 }
 
 void Session::close() {
@@ -54,6 +55,7 @@ void Session::close() {
 }
 
 void Session::stop_listening() {
+  if (context_.sidecar) context_.sidecar->checkpoints().stop();
   stop_blocking();
   context_.stop_push_messages();
 }
@@ -124,13 +126,22 @@ bool Session::user_is_changing() const {
 }
 
 void Session::push(PushMessage& message) {
-  if (context_.replies.closed() || state_.close_after_reply || context_.replies.push(message))
-    return;
+  if (context_.replies.closed() || state_.close_after_reply) return;
+  const auto frame = context_.sidecar ? context_.sidecar->checkpoints().frame_for_push()
+                                      : resp::sidecar::FrameKind::kPush;
+  if (!frame || context_.replies.push(message, *frame)) return;
   overrun_ = true;
   disconnect();
 }
 
+// A closing subscriber no longer counts, which a link must report first.
+bool Session::is_closing() const {
+  return state_.close_after_reply &&
+         (!context_.sidecar || context_.sidecar->checkpoints().stopped());
+}
+
 void Session::disconnect() {
+  if (context_.sidecar) context_.sidecar->checkpoints().stop();
   state_.close_after_reply = true;
   if (!context_.replies.closed()) context_.replies.owner().output_ready();
 }

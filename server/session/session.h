@@ -5,7 +5,7 @@
 // and to the senders of messages. Each part uses only those above it:
 //
 //   SessionContext   the client's replies, the reason why its command waits, its ReadIndex round
-//   SidecarLink      numbers and receipts, if the client uses a sidecar proxy
+//   SidecarLink      numbers, receipts and checkpoints, if the client uses a sidecar proxy
 //   DataCommands     commands that need data, scripts, and blocked commands
 //   Transaction      MULTI, EXEC and WATCH
 //   SessionHandlers  WAIT, SAVE, SYNC, MIGRATE and other commands that need the session
@@ -58,7 +58,7 @@ class Session final : public RequestSink, public Subscriber {
   resp::Protocol push_protocol() const override { return transaction_.client_protocol(); }
   void push(PushMessage& message) override;
   void disconnect() override;
-  bool is_closing() const override { return state_.close_after_reply; }
+  bool is_closing() const override;
   bool blocked() const override;
   bool user_is_changing() const override;
   bool watched_key_changed() const override { return transaction_.watches().broken(); }

@@ -97,8 +97,8 @@ bool SessionContext::run_local_handler(const CommandSpec& spec, Args args, resp:
     // The client can't know which of its names are registered. They are removed at once, because
     // the connection stays open until the client has read its replies.
     if (changes_subscriptions(spec)) {
+      client.subscriber->disconnect();
       stop_push_messages();
-      client.close_after_reply = true;
     }
     return false;
   }

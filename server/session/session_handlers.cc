@@ -13,6 +13,7 @@
 #include "server/replica/replica.h"
 #include "server/session/save_wait.h"
 #include "server/session/shared_change.h"
+#include "server/session/sidecar_link.h"
 
 namespace raftkv::server {
 
@@ -312,6 +313,7 @@ bool SessionHandlers::unblock(bool with_error) {
 // The message and the reply wait until the connection's earlier writes are committed, so a
 // subscriber that gets the message can read those writes.
 Execution SessionHandlers::publish(const CommandSpec& spec, Args args) {
+  if (context_.sidecar && context_.sidecar->logs_messages()) return publish_in_log(spec, args);
   context_.begin_session_command(spec);
   const Gate gate = context_.requester.last_gate;
   Publication publication{!spec.keys.empty(), std::string(args[1]), std::string(args[2])};
@@ -322,6 +324,23 @@ Execution SessionHandlers::publish(const CommandSpec& spec, Args args) {
   // Publishes after queuing the reply, so that a client that is itself subscribed gets the reply
   // first.
   context_.replica.pub_sub().publish(std::move(publication), gate);
+  return Execution::kDone;
+}
+
+Execution SessionHandlers::publish_in_log(const CommandSpec& spec, Args args) {
+  if (context_.replica.consensus().ports().disk_full())
+    return context_.refuse(kDiskFullError, &spec);
+  Executor& executor = context_.replica.executor();
+  if (!executor.may_write()) return context_.wait.begin(WaitReason::kWritable);
+  context_.begin_session_command(spec);
+  Publication publication{!spec.keys.empty(), std::string(args[1]), std::string(args[2])};
+  executor.execute(
+      context_.requester, {View::Kind::kExecuted},
+      [&publication](Item& item) {
+        const size_t receivers = item.publish(std::move(publication));
+        resp::ReplyWriter(item.reply()).integer(static_cast<int64_t>(receivers));
+      },
+      [this](Item& item, const Outcome& outcome) { context_.replies.add_item(item, outcome, 0); });
   return Execution::kDone;
 }
 

@@ -50,6 +50,7 @@ class SessionHandlers final : private SessionCommands {
   Execution sync(const CommandSpec& spec, Args args);
   Execution migrate(const CommandSpec& spec, Args args);
   Execution publish(const CommandSpec& spec, Args args);
+  Execution publish_in_log(const CommandSpec& spec, Args args);
   Execution debug(const CommandSpec& spec, Args args);
   void run_nested(SessionOperation operation, Args args, resp::ReplyWriter& reply) override;
   void wait_in_exec(Args args, resp::ReplyWriter& reply);

@@ -55,12 +55,6 @@ bool serves_proxies(const Replica& replica) {
          replica.state().cluster_version() >= sidecar::kClusterVersion;
 }
 
-// Makes sure that no further request of this connection's present link runs.
-void fence_sidecar_link(Replica& replica, uint64_t key, uint64_t connection) {
-  const auto link = replica.sidecar_links().extract({key, connection});
-  if (!link.empty()) link.mapped()->disconnect();
-}
-
 // Replies with the term in which this node leads (else 0), the shard ID, and all client addresses.
 Execution locate_leader(SessionContext& context) {
   const Replica& replica = context.replica;
@@ -74,6 +68,7 @@ Execution locate_leader(SessionContext& context) {
 }
 
 // Extends the session, which the first call binds to the secret, and drops acknowledged receipts.
+// A proxy's first call to a new leader also says that it has resumed its subscribers.
 Execution renew_proxy(SessionContext& context, const CommandSpec& spec, const ProxyCall& call) {
   Replica& replica = context.replica;
   if (replica.consensus().ports().disk_full()) return context.refuse(kDiskFullError, &spec);
@@ -92,10 +87,11 @@ Execution renew_proxy(SessionContext& context, const CommandSpec& spec, const Pr
                                  .connection = call.numbers[i],
                                  .acknowledged = call.numbers[i + 1]};
         if (record.acknowledged == sidecar::kClosed)
-          fence_sidecar_link(replica, call.key, record.connection);
+          replica.sidecar_links().fence({call.key, record.connection});
         item.log_proxy_record(record);
       }
     });
+    replica.sidecar_links().proxy_arrived(call.key);
   }
   context.replies.add_text(valid ? ":1\r\n" : ":0\r\n",
                            {replica.executor().linearizable_read_gate()});
@@ -107,7 +103,6 @@ Execution renew_proxy(SessionContext& context, const CommandSpec& spec, const Pr
 Execution attach_proxy(SessionContext& context, Watches& watches, const ProxyCall& call) {
   Replica& replica = context.replica;
   const uint64_t connection = call.numbers[1];
-  fence_sidecar_link(replica, call.key, connection);
   context.sidecar = std::make_shared<SidecarLink>(context, watches, call.key, connection);
   const std::string attached = sidecar::encode_frame(sidecar::FrameKind::kAttached, "",
                                                      context.client.authenticated ? 0 : 1);

@@ -6,6 +6,7 @@
 
 #include "base/parse_number.h"
 #include "resp/sidecar_protocol.h"
+#include "server/command/pubsub/handlers.h"
 #include "server/replica/replica.h"
 #include "server/session/blocked_command.h"
 
@@ -19,6 +20,9 @@ namespace {
 // Receipts may exceed --max_entry_bytes by twice this, which is less than an import may.
 constexpr size_t kWindowBytesMax = kImportSlackBytes / 4;
 constexpr size_t kAlwaysStoredReplyBytes = 256;
+// The limit for larger replies to reads in one receipt. Storing them saves a round trip, but every
+// node writes them to its disk.
+constexpr size_t kStoredReadBytesMax = 4096;
 
 constexpr std::string_view kReplyNotStored =
     "-UNKNOWN the command was executed, but its reply was lost in a failover because it was too "
@@ -65,14 +69,13 @@ bool needs_direct_connection(const CommandSpec& spec) {
          spec.session >= SessionOperation::kAddMember || spec.concerns_shards();
 }
 
-// The receipts of proxies that have probably crashed. A running proxy renews its session soon
-// after an eighth of the TTL.
+// The receipts of proxies that have probably crashed, because their renewal is overdue by a third.
 size_t abandoned_receipt_bytes(const OnceTable& table, uint64_t now_us) {
   size_t bytes = 0;
   for (const OnceTable::SessionInfo& session : table.list(0, SIZE_MAX, now_us)) {
-    if (session.reply_bytes == 0 || now_us < session.used_us + session.ttl_us / 6) continue;
-    const auto proxy = table.proxy_session(session.id);
-    if (proxy && proxy->key != 0) bytes += session.reply_bytes;
+    const OnceTable::ProxySession proxy = *table.proxy_session(session.id);
+    const uint64_t overdue_us = proxy.renewal_due_us + (proxy.renewal_due_us - session.used_us) / 3;
+    if (proxy.key != 0 && now_us >= overdue_us) bytes += session.reply_bytes;
   }
   return bytes;
 }
@@ -86,7 +89,7 @@ SidecarLink::SidecarLink(SessionContext& context, Watches& watches, uint64_t key
       key_(key),
       connection_(connection),
       term_(context.replica.consensus().term()) {
-  context.replica.sidecar_links()[{key, connection}] = context.client.subscriber;
+  context.replica.sidecar_links().attach({key, connection}, *this);
   context.replies.set_framer(*this);
   context.requester.receipts = this;
   context.client.standalone = context.client.proxied = true;
@@ -99,9 +102,7 @@ void SidecarLink::close() {
   // script must still report them.
   watched_at_close_ = (status() & sidecar::kWatching) != 0;
   pinned_ = (status() & (sidecar::kCaching | sidecar::kPinned)) != 0;
-  auto& links = context_.replica.sidecar_links();
-  const auto at = links.find({key_, connection_});
-  if (at != links.end() && at->second == context_.client.subscriber) links.erase(at);
+  context_.replica.sidecar_links().detach({key_, connection_}, *this);
 }
 
 size_t SidecarLink::memory() const {
@@ -110,10 +111,18 @@ size_t SidecarLink::memory() const {
 
 // --- requests ------------------------------------------------------------------------------------
 
-bool SidecarLink::begin_request(Args args) {
+bool SidecarLink::logs_messages() const {
+  return checkpoints_.has(sidecar::kResumesSubscriptions) &&
+         context_.replica.state().cluster_version() >= sidecar::kResumptionVersion;
+}
+
+std::optional<Execution> SidecarLink::begin_request(Args args) {
   const Replica& replica = context_.replica;
   // If this node leads again in a later term, another leader may have run these requests since.
   if (replica.consensus().term() != term_ || replica.state().shard().checks_slots()) {
+    context_.close_unanswered();
+  } else if (checkpoints_.is_resuming() && !replica.executor().is_ready_leader()) {
+    if (replica.is_leader()) return context_.wait.begin(WaitReason::kWritable);
     context_.close_unanswered();
   } else if (announced_ == 0) {
     if (!follow_directive(args)) context_.close_unanswered();
@@ -122,7 +131,7 @@ bool SidecarLink::begin_request(Args args) {
   } else {
     executing_ = true;
   }
-  return executing_;
+  return executing_ ? std::nullopt : std::optional(Execution::kDone);
 }
 
 Execution SidecarLink::end_request(Execution execution) {
@@ -137,6 +146,11 @@ Execution SidecarLink::end_request(Execution execution) {
 
 // False if the directive is malformed, or not allowed now.
 bool SidecarLink::follow_directive(Args args) {
+  if (args[0] == sidecar::kResume || args[0] == sidecar::kResubscribe ||
+      args[0] == sidecar::kRewatch) {
+    if (mode_ == Mode::kReplaying && !checkpoints_.restore(args)) mode_ = Mode::kRefused;
+    return mode_ == Mode::kReplaying || mode_ == Mode::kRefused;
+  }
   std::array<uint64_t, 4> numbers{};
   for (size_t i = 1; i < args.size(); ++i) {
     if (i > numbers.size() || !parse_number(args[i], numbers[i - 1]) || numbers[i - 1] > INT64_MAX)
@@ -145,7 +159,7 @@ bool SidecarLink::follow_directive(Args args) {
   if (mode_ == Mode::kReplaying || mode_ == Mode::kRefused) {
     if (!context_.replies.drained()) return false;
     if (args[0] == sidecar::kReplay) announced_ = numbers[0];
-    if (args[0] == sidecar::kStart) start(numbers[0], numbers[1], numbers[2]);
+    if (args[0] == sidecar::kStart) start(numbers[0], numbers[1], numbers[2], numbers[3]);
     return args[0] == sidecar::kReplay || args[0] == sidecar::kStart;
   }
   const auto [session, acknowledged, first, count] = numbers;
@@ -157,9 +171,12 @@ bool SidecarLink::follow_directive(Args args) {
   return true;
 }
 
-void SidecarLink::start(uint64_t number, uint64_t status, uint64_t blocked_ms) {
-  if (mode_ == Mode::kRefused) {
-    context_.replies.add_frames(sidecar::encode_frame(FrameKind::kRefused));
+void SidecarLink::start(uint64_t number, uint64_t status, uint64_t blocked_ms, uint64_t features) {
+  if (mode_ == Mode::kRefused ||
+      !checkpoints_.start(features, (status & sidecar::kWatching) != 0)) {
+    // The reason may be a write that is not committed yet.
+    context_.replies.add_frames(sidecar::encode_frame(FrameKind::kRefused),
+                                {.batch = context_.replica.batches().newest()});
     context_.close_unanswered();
     return;
   }
@@ -168,8 +185,7 @@ void SidecarLink::start(uint64_t number, uint64_t status, uint64_t blocked_ms) {
   blocked_ms_ = blocked_ms;
   settings_ = settings_frame(context_.client, context_.client.caching_requested);
   settings_expire_ = true;
-  // The keys were not watched or tracked between the two links.
-  if ((status & sidecar::kWatching) != 0) watches_.set_broken();
+  // The keys were not tracked between the two links.
   if ((status & sidecar::kCaching) != 0)
     context_.replies.add_frames(sidecar::encode_frame(FrameKind::kPush, sidecar::kInvalidateAll));
   if ((status & sidecar::kMultiFailed) != 0) context_.multi.set_failed();
@@ -196,6 +212,8 @@ std::optional<Execution> SidecarLink::intercept(const Verdict& verdict, Args arg
   if (context_.multi.active() && (spec.flags & kNotQueuedInMulti) == 0) {
     // To restore such a login, the receipt of EXEC would have to contain the password.
     pinned_ |= credentials.has_value();
+    // The proxy learns of subscriptions only from the replies to their own commands.
+    pinned_ |= changes_subscriptions(spec) && checkpoints_.has(sidecar::kResumesSubscriptions);
     return std::nullopt;
   }
   if (credentials) {
@@ -205,13 +223,28 @@ std::optional<Execution> SidecarLink::intercept(const Verdict& verdict, Args arg
   }
   // Commands such as CONFIG GET and ACL GENPASS may reply with secrets.
   is_private_ = spec.local != nullptr && spec.group == std::string_view("server");
-  const Needs needs = (spec.flags & kEndsMulti) != 0 ? context_.multi.needs() : verdict.needs;
-  if ((needs & kNeedsDisk) == 0 || acknowledged_ + window_.size() == next_) return std::nullopt;
+  checkpoints_.begin_command(spec);
+  const bool is_exec = (spec.flags & kEndsMulti) != 0;
+  if (is_exec && logs_messages() && context_.multi.any(is_publish))
+    context_.multi.add_needs(kNeedsData | kNeedsLoaded | kNeedsDisk);
+  const Needs needs = is_exec ? context_.multi.needs() : verdict.needs;
+  const bool writes = (needs & kNeedsDisk) != 0 || (is_publish(spec) && logs_messages());
+  if (!writes || may_store_window()) return std::nullopt;
   // The write cannot simply wait, because the acknowledgement would arrive behind it.
   mode_ = Mode::kIgnoring;
   context_.wait.end();
   context_.replies.add_frames(sidecar::encode_frame(FrameKind::kResend));
   return Execution::kDone;
+}
+
+// True if the next receipt can hold all replies that the proxy may lack.
+bool SidecarLink::may_store_window() const {
+  if (acknowledged_ + window_.size() != next_) return false;
+  size_t bytes = 0;
+  for (const Unacknowledged& reply :
+       std::span(window_).last(next_ - std::max(acknowledged_, stored_end_)))
+    bytes += reply.frames.size() > kAlwaysStoredReplyBytes ? reply.frames.size() : 0;
+  return bytes <= kStoredReadBytesMax;
 }
 
 void SidecarLink::on_blocked(BlockedCommand& command, Gate gate) {
@@ -225,6 +258,7 @@ void SidecarLink::on_blocked(BlockedCommand& command, Gate gate) {
 void SidecarLink::on_reset() {
   login_ = sidecar::encode_frame(FrameKind::kLogin);
   pinned_ = false;
+  checkpoints_.on_reset();
 }
 
 void SidecarLink::on_protocol_error(std::string_view error) {
@@ -247,8 +281,13 @@ uint8_t SidecarLink::status() const {
   const bool ends_multi = context_.multi.active() && !in_multi;
   const bool watches = watched_at_close_ || !watches_.empty() || watches_.broken();
   const bool tracks = client.tracker != nullptr;
-  const bool listens = client.monitors || client.subscriber->subscribed_to_any() ||
-                       (tracks && client.tracker->options.redirect != 0);
+  // Redirected invalidations are addressed to the client ID, which ends with the link.
+  const bool needs_link =
+      checkpoints_.has(sidecar::kResumesSubscriptions)
+          ? client.subscriber->names(ChannelKind::kChannel).contains("__redis__:invalidate")
+          : client.subscriber->subscribed_to_any();
+  const bool listens =
+      client.monitors || needs_link || (tracks && client.tracker->options.redirect != 0);
   uint8_t status = 0;
   if (in_multi) status |= sidecar::kInMulti;
   if (in_multi && context_.multi.failed()) status |= sidecar::kMultiFailed;
@@ -272,7 +311,8 @@ std::string SidecarLink::changed_settings() const {
   return frame;
 }
 
-std::optional<std::string> SidecarLink::frame_reply(const resp::ReplyBuffer& reply, bool silent) {
+std::optional<std::string> SidecarLink::frame_reply(const resp::ReplyBuffer& reply, bool silent,
+                                                    Gate gate) {
   std::string login = std::exchange(login_, {});
   const bool is_private = std::exchange(is_private_, false) || !login.empty();
   if (mode_ != Mode::kServing) {
@@ -284,14 +324,18 @@ std::optional<std::string> SidecarLink::frame_reply(const resp::ReplyBuffer& rep
   if (!head.empty()) settings_ = head;
   settings_expire_ =
       context_.client.caching_requested || context_.client.reply_mode == ReplyMode::kSkipNext;
-  if (!reply.front().starts_with('-')) head += login;
+  const bool failed = reply.front().starts_with('-');
+  if (!failed) head += login;
+  // In a receipt, a checkpoint would skip the messages that were lost with the link.
+  const std::string checkpoint = checkpoints_.frames_for_reply(failed, gate);
+  head += checkpoint;
   head += sidecar::frame_header(FrameKind::kReply, size, status());
 
   blocked_ms_ = 0;
   const bool stored = ++next_ == stored_end_;
   const size_t bytes = head.size() + size + (stored ? OnceTable::kReceiptBytes : 0);
   window_bytes_ += bytes;
-  if (is_private || window_bytes_ > window_bytes_max()) {
+  if (is_private || !checkpoint.empty() || window_bytes_ > window_bytes_max()) {
     window_.clear();
     window_bytes_ = 0;
   } else {

@@ -9,13 +9,14 @@
 #include <vector>
 
 #include "server/replica/observers/watch_table.h"
+#include "server/session/link_checkpoints.h"
 #include "server/session/session_context.h"
 
 namespace raftkv::server {
 
 class BlockedCommand;
 
-class SidecarLink final : private ReplyFramer, private ReceiptWriter {
+class SidecarLink final : private ReplyFramer, private ReceiptWriter, private AttachedLink {
  public:
   // Takes over the session's output. `key` identifies the proxy, which has chosen `connection`.
   SidecarLink(SessionContext& context, Watches& watches, uint64_t key, uint64_t connection);
@@ -24,9 +25,9 @@ class SidecarLink final : private ReplyFramer, private ReceiptWriter {
   // Call this when the session closes. A paused script may still log its receipt afterwards.
   void close();
 
-  // Call this first for each request. False if it was a directive, or must be ignored. Otherwise
-  // execute the request, and pass the result through end_request().
-  bool begin_request(Args args);
+  // Call this first for each request. Returns a result if it was a directive, or must be ignored.
+  // Otherwise execute the request, and pass the result through end_request().
+  std::optional<Execution> begin_request(Args args);
   Execution end_request(Execution execution);
   // For an admitted command. Returns nothing if it may run.
   std::optional<Execution> intercept(const Verdict& verdict, Args args);
@@ -34,6 +35,8 @@ class SidecarLink final : private ReplyFramer, private ReceiptWriter {
   void on_reset();
   void on_protocol_error(std::string_view error);
 
+  bool logs_messages() const override;
+  LinkCheckpoints& checkpoints() { return checkpoints_; }
   size_t memory() const;
 
  private:
@@ -43,10 +46,14 @@ class SidecarLink final : private ReplyFramer, private ReceiptWriter {
     std::string frames;  // empty if a receipt has them
   };
 
+  void fence() override { context_.client.subscriber->disconnect(); }
+  void refresh_checkpoint() override { checkpoints_.refresh(); }
   bool follow_directive(Args args);
-  void start(uint64_t number, uint64_t status, uint64_t blocked_ms);
+  void start(uint64_t number, uint64_t status, uint64_t blocked_ms, uint64_t features);
   void acknowledge(uint64_t number);
-  std::optional<std::string> frame_reply(const resp::ReplyBuffer& reply, bool silent) override;
+  std::optional<std::string> frame_reply(const resp::ReplyBuffer& reply, bool silent,
+                                         Gate gate) override;
+  bool may_store_window() const;
   void check_replayed(std::string_view reply);
   void write_receipt(Item& item) override;
   std::string reply_for_receipt(Item& item) const;
@@ -61,6 +68,7 @@ class SidecarLink final : private ReplyFramer, private ReceiptWriter {
   const uint64_t key_;
   const uint64_t connection_;
   const uint64_t term_;
+  LinkCheckpoints checkpoints_{context_, watches_, {key_, connection_}, term_};
   uint64_t session_ = 0;
 
   Mode mode_ = Mode::kReplaying;

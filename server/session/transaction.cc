@@ -145,7 +145,9 @@ Execution Transaction::exec(const CommandSpec& spec, Args args) {
   }
   if (!verdict.error.empty()) return fail_exec(verdict.error, spec, args);
   std::expected<View, WaitReason> view = View{};
-  if ((needs & kNeedsData) != 0 || !watches_.empty()) {
+  const bool counts_subscribers =
+      replica.history().active() && replica.is_leader() && queued.any(inspects_subscriptions);
+  if ((needs & kNeedsData) != 0 || !watches_.empty() || counts_subscribers) {
     view = data_commands_.view_for(verdict.route, (needs & kNeedsDisk) != 0);
   } else if (!replica.executor().idle()) {
     view = std::unexpected(WaitReason::kIdle);
@@ -214,6 +216,7 @@ void Transaction::run_step(Item& item, const CommandSpec& spec, Args args) {
     }
     return replica.executor().scripts().run(spec, args, context_.tracks_next_command(), reply);
   }
+  if (inspects_subscriptions(spec)) item.depend_on_subscribers();
   if (is_publish(spec)) {
     ++replica.counter().of(spec).calls;
     reply.integer(static_cast<int64_t>(

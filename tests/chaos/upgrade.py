@@ -8,6 +8,7 @@ from tests.harness.cluster import newest_cluster_version
 NEW_WRITES = {
     2: ("RAFT.CHANGES", "SET", "changes:{upgrade}", "PREFIX", "{upgrade}", "MAXBYTES", "4kb"),
     3: ("INCREX", "upgrade", "NX"),
+    4: None,  # it has only new log records, at which a node of the old release would stop
 }
 NEXT_WRITE = ("NEXT.INCR", "upgrade")
 # Each of these takes a quarter of the run. The last quarter has the new version.
@@ -29,7 +30,7 @@ class Upgrade:
                 nodes = arena.cluster.serving
                 for node in nodes[: int((due - self.phase) * len(nodes))]:
                     self.install(arena, node, old=GOES_BACK[self.phase])
-            if self.accepts_new_write():
+            if self.new_write and self.accepts_new_write():
                 raise AssertionError("a new command was accepted before the upgrade was finished")
             if due < self.phase + 1:
                 return
@@ -55,6 +56,7 @@ class Upgrade:
         cluster = next(iter(self.arenas())).cluster
         # The leaders may not have heard the version of the last restarted node yet.
         until(lambda: cluster.run_cli("upgrade", "finish").returncode == 0, 30, "the end of the upgrade", pause=0.5)
-        until(self.accepts_new_write, 30, "a new command")
-        self.log(f"the upgrade is finished, and {self.new_write[0]} is no longer refused")
+        if self.new_write:
+            until(self.accepts_new_write, 30, "a new command")
+        self.log("the upgrade is finished")
         self.after_finish()

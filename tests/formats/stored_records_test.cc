@@ -8,6 +8,7 @@
 #include "server/recovery/difference_record.h"
 #include "server/replica/format/digest_codec.h"
 #include "server/replica/state/once_table.h"
+#include "server/session/link_checkpoints.h"
 #include "storage/archive/archive.h"
 #include "storage/archive/segment.h"
 #include "storage/disk/scratch_directory.h"
@@ -190,6 +191,16 @@ TEST(StoredRecords, Receipts) {
   const std::string part = bytes_of_part(table);
   expect_frozen("sessions with a receipt", part, 3);
   EXPECT_EQ(server::OnceTable::decode(part).value().digest(), table.digest());
+}
+
+TEST(StoredRecords, MessagesAndCheckpoints) {
+  std::string batch;
+  server::append_message(batch, {true, "channel", "text"});
+  server::append_cutoff(batch, {1, 301, 2});
+  expect_frozen("a message and a cutoff", batch, 4);
+  const server::LinkCheckpoint checkpoint{kSampleTimeUs, 1, {300, 2, 3}, true};
+  expect_frozen("checkpoint", checkpoint, &server::LinkCheckpoint::encode,
+                &server::LinkCheckpoint::decode, 4);
 }
 
 using SnapshotParts = Shards;

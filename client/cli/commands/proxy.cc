@@ -20,6 +20,9 @@ class ProxyCommand : public CliCommand {
                  "how long a command waits for a leader before it gets UNKNOWN or CLUSTERDOWN");
     flags.text("max_memory", &max_memory_,
                "the limit for all buffers; above it, the largest connection is closed");
+    flags.toggle(
+        "unlogged_pubsub", &unlogged_pubsub_,
+        "publish without waiting for the log; a leader change then disconnects subscribers");
   }
 
   int run(const Console& console, const std::vector<Address>& nodes,
@@ -30,6 +33,7 @@ class ProxyCommand : public CliCommand {
         .login = Connection::process_login(),
         .node_timeout_ms = static_cast<uint64_t>(common.timeout_ms),
         .outcome_timeout_ms = static_cast<uint64_t>(outcome_timeout_ms_),
+        .logs_messages = !unlogged_pubsub_,
         .on_ready =
             [&] { console.out(fmt::format("Ready to accept connections on {}\n", listen_)); },
         .log =
@@ -70,6 +74,7 @@ class ProxyCommand : public CliCommand {
   std::string http_;
   int64_t outcome_timeout_ms_ = 30'000;
   std::string max_memory_ = "512MiB";
+  bool unlogged_pubsub_ = false;
 };
 
 }  // namespace
@@ -78,7 +83,8 @@ CliCommandSpecs proxy_commands() {
   return {
       {"proxy", "run the sidecar proxy, which hides failovers from Redis clients",
        "Connections stay open when the leader changes, and each write is executed exactly once.\n"
-       "Subscribers are disconnected. The proxy's own login needs permission for RAFT.SESSION\n"
+       "From cluster version 4 on, subscriptions and WATCH survive, too.\n"
+       "The proxy's own login needs permission for RAFT.SESSION\n"
        "OPEN and CLOSE; clients do not inherit it, and log in themselves. Requires cluster\n"
        "version 3 and a single shard. SIGTERM lets the commands in progress finish.",
        make_command<ProxyCommand>}};

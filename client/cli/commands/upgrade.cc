@@ -57,6 +57,12 @@ std::string versions_as_text(const Versions& versions) {
          "need to roll back, run: raftkv-cli upgrade finish\n";
 }
 
+constexpr int64_t kLoggedMessagesVersion = 4;
+constexpr char kLoggedMessagesNote[] =
+    "Note: upgraded sidecar proxies now keep subscribers connected through a leader change. A\n"
+    "message published through such a proxy waits for a commit, fails on a full disk, and is\n"
+    "stored in the log and in backups. To opt out, start the proxy with --unlogged_pubsub.\n";
+
 class UpgradeCommand : public CliCommand {
  public:
   explicit UpgradeCommand(bool finishes) : is_finish_command_(finishes) {}
@@ -144,6 +150,8 @@ class UpgradeCommand : public CliCommand {
     }
     const Versions versions = parse_versions(*result);
     console.out(common.json ? versions_as_json(versions) : versions_as_text(versions));
+    if (is_finish_command_ && !common.json && versions.cluster == kLoggedMessagesVersion)
+      console.out(kLoggedMessagesNote);
     return kExitOk;
   }
 

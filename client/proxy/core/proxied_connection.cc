@@ -74,6 +74,7 @@ void ProxiedConnection::follow_route() {
   if (route_.epoch != before.epoch) drop_link();
   // Only a later term proves anything about an earlier one. The cluster must have been replaced.
   if (route_.term < before.term) fail_requests(in_doubt_);
+  if (route_.term < before.term || route_.cluster != before.cluster) resumable_.forget_checkpoint();
   retry_at_ms_ = retry_delay_ms_ = 0;
 }
 
@@ -81,7 +82,17 @@ bool ProxiedConnection::wants_link() const {
   // The first link also tells which limits apply to an incomplete request.
   const bool begins = first_number_ == 0 && !from_client.empty();
   return !has_link() && !finished_ && route_.reachable && context_.now_ms >= retry_at_ms_ &&
-         (begins || !requests_.empty() || has(sidecar::kCaching));
+         (begins || !requests_.empty() || has(sidecar::kCaching) || resumable_.has_checkpoint());
+}
+
+bool ProxiedConnection::awaits_resumption() const {
+  return !finished_ && resumable_.subscribes() &&
+         (resumable_.is_suspended() || route_.epoch != context_.route.epoch);
+}
+
+// True if the connection cannot continue on another link.
+bool ProxiedConnection::is_pinned() const {
+  return has(sidecar::kPinned) || (resumable_.subscribes() && !resumable_.has_checkpoint());
 }
 
 void ProxiedConnection::open_link() {
@@ -100,6 +111,7 @@ void ProxiedConnection::drop_link() {
   context_.attach_failed |= dropped == Link::kAttaching;
   next_login_.reset();
   next_settings_.reset();
+  resumable_.on_link_lost();
   context_.link_lost_at_ms = context_.now_ms;
   retry_at_ms_ = context_.now_ms + retry_delay_ms_;
   retry_delay_ms_ = std::clamp(2 * retry_delay_ms_, kRetryDelayMinMs, kRetryDelayMaxMs);
@@ -144,6 +156,11 @@ void ProxiedConnection::on_frame(const sidecar::Frame& frame) {
       return in_doubt_ != 0 ? on_blocked(frame.body) : drop_link();
     case FrameKind::kPush:
       return to_client.append(frame.body);
+    case FrameKind::kMessage:
+    case FrameKind::kCheckpoint:
+    case FrameKind::kSubscribed:
+    case FrameKind::kWatched:
+      return resumable_.on_frame(frame, to_client);
     case FrameKind::kLogin:
       next_login_ = Replay{frame.detail, std::string(frame.body)};
       return;
@@ -169,6 +186,7 @@ void ProxiedConnection::on_frame(const sidecar::Frame& frame) {
 void ProxiedConnection::on_reply(const sidecar::Frame& frame) {
   to_client.append(frame.body);
   status_ = frame.detail;
+  resumable_.on_reply(requests_.front(), has(sidecar::kWatching));
   if (next_login_) login_ = *std::exchange(next_login_, std::nullopt);
   if (next_settings_) settings_ = *std::exchange(next_settings_, std::nullopt);
   if (!has(sidecar::kInMulti)) {
@@ -198,16 +216,20 @@ void ProxiedConnection::on_blocked(std::string_view replacement) {
 
 void ProxiedConnection::on_attached() {
   context_.counters.resent += std::exchange(in_doubt_, 0);
-  if (has(sidecar::kPinned)) return finish_unresumable();
+  if (is_pinned()) return finish_unresumable();
   link_ = Link::kServing;
-  if (requests_.empty()) stalled_ms_ = 0;
+  if (requests_.empty() && !resumable_.is_suspended()) stalled_ms_ = 0;
   for (const Replay* replay : {&login_, &settings_, &transaction_}) {
     if (replay->count == 0) continue;
     to_leader.append(sidecar::request_of(sidecar::kReplay, replay->count));
     to_leader.append(replay->requests);
   }
+  resumable_.resume(to_leader);
+  const uint64_t features =
+      sidecar::kResumesWatches | (context_.logs_messages ? sidecar::kResumesSubscriptions : 0);
   const uint64_t blocked_ms = context_.now_ms - blocked_since_ms_.value_or(context_.now_ms);
-  to_leader.append(sidecar::request_of(sidecar::kStart, first_number_, status_, blocked_ms));
+  to_leader.append(
+      sidecar::request_of(sidecar::kStart, first_number_, status_, blocked_ms, features));
 }
 
 // --- from the client -----------------------------------------------------------------------------
@@ -267,14 +289,17 @@ void ProxiedConnection::pop_request() {
 void ProxiedConnection::check_timeout() {
   if (const auto last = std::exchange(last_stalled_at_ms_, std::nullopt))
     stalled_ms_ += std::min(context_.now_ms - *last, kClockStepMaxMs);
-  const bool listens = has_link() && (has(sidecar::kPinned) || has(sidecar::kCaching));
-  const bool works =
-      link_ == Link::kServing && route_.reachable && (!client_eof_ || is_backlogged());
+  const bool listens =
+      resumable_.subscribes() || (has_link() && (has(sidecar::kPinned) || has(sidecar::kCaching)));
+  const bool works = link_ == Link::kServing && route_.reachable &&
+                     ((!client_eof_ && !resumable_.is_suspended()) || is_backlogged());
   if (works ? requests_.empty() || blocked_since_ms_ : requests_.empty() && !listens)
     stalled_ms_ = 0;
   if (finished_ || works || (requests_.empty() && !listens)) return;
   last_stalled_at_ms_ = context_.now_ms;
-  if (stalled_ms_ >= context_.outcome_timeout_ms) fail_requests(SIZE_MAX);
+  if (stalled_ms_ < context_.outcome_timeout_ms) return;
+  resumable_.forget_checkpoint();
+  fail_requests(SIZE_MAX);
 }
 
 // Answers up to `count` requests with an error, including all that are in doubt. If the errors
@@ -286,7 +311,8 @@ void ProxiedConnection::fail_requests(size_t count) {
   // The proxy cannot tell which of the requests expect a reply.
   if (has(sidecar::kSilent)) return finish_unresumable();
   // A client may or may not continue a transaction, and CLIENT CACHING applies to one command only.
-  bool ambiguous = has(sidecar::kInMulti) || has(sidecar::kCaching) || has(sidecar::kPinned);
+  bool ambiguous = has(sidecar::kInMulti) || has(sidecar::kCaching) || has(sidecar::kPinned) ||
+                   resumable_.subscribes();
   for (size_t failed = 0; (failed < count || ambiguous) && !requests_.empty(); ++failed) {
     if (in_doubt_ == 0 && is_backlogged()) break;
     ++(in_doubt_ != 0 ? context_.counters.unknown : context_.counters.refused);
@@ -307,7 +333,7 @@ void ProxiedConnection::finish_if_done() {
     to_client.append("-" + parser_.error() + "\r\n");
     finished_ = true;
   }
-  if (!finished_ && !has_link() && in_doubt_ == 0 && has(sidecar::kPinned)) finish_unresumable();
+  if (!finished_ && !has_link() && in_doubt_ == 0 && is_pinned()) finish_unresumable();
   // A client that has left must not pop an element, whether now or after an outage.
   const bool interrupted = !has_link() && (in_doubt_ != 0 || !route_.reachable);
   finished_ |= client_eof_ && (requests_.empty() || blocked_since_ms_ || interrupted);
@@ -369,7 +395,7 @@ bool ProxiedConnection::reads_leader() const {
 size_t ProxiedConnection::memory() const {
   return from_client.memory() + to_client.memory() + from_leader.memory() + to_leader.memory() +
          request_bytes_ + requests_.size() * sizeof(std::string) + login_.requests.capacity() +
-         settings_.requests.capacity() + transaction_.requests.capacity() +
+         settings_.requests.capacity() + transaction_.requests.capacity() + resumable_.memory() +
          parser_.args().capacity() * sizeof(std::string_view);
 }
 

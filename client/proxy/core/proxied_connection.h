@@ -9,6 +9,7 @@
 #include <string>
 
 #include "client/proxy/core/byte_queue.h"
+#include "client/proxy/core/resumable_state.h"
 #include "resp/request_parser.h"
 #include "resp/sidecar_protocol.h"
 
@@ -20,6 +21,7 @@ struct Route {
   uint64_t epoch = 0;      // changes whenever the existing links must be abandoned
   bool reachable = false;  // that leader answers
   uint64_t session = 0;    // 0: there is none, so the leader executes no write
+  uint64_t cluster = 0;    // changes if the nodes have formed a new cluster
 
   friend bool operator==(const Route&, const Route&) = default;
 };
@@ -39,6 +41,7 @@ struct ProxyContext {
   std::string secret{};  // resp::sidecar::kSecretBytes random bytes
   std::string login{};   // the AUTH request of the proxy's own user; may be empty
   uint64_t outcome_timeout_ms = 0;
+  bool logs_messages = true;  // otherwise subscriptions end with their link
   resp::ParserLimits limits{};
   uint64_t now_ms = 0;           // monotonic
   uint64_t link_lost_at_ms = 0;  // a hint that the leader may have changed
@@ -77,6 +80,8 @@ class ProxiedConnection {
   // When this turns false, the owner must close the link's socket before it opens the next one.
   bool has_link() const { return link_ != Link::kNone; }
   void drop_link();
+  // True if the leader of the route has yet to resume the subscriptions.
+  bool awaits_resumption() const;
 
   // Back-pressure: whether the owner should read from these sockets.
   bool reads_client() const;
@@ -110,6 +115,7 @@ class ProxiedConnection {
   void finish_unresumable();
   bool has(resp::sidecar::Status bit) const { return (status_ & bit) != 0; }
   bool in_transaction() const;
+  bool is_pinned() const;
   bool lacks_login() const;
   bool is_backlogged() const;
   size_t pipeline_bytes_max() const;
@@ -142,6 +148,7 @@ class ProxiedConnection {
   Replay transaction_;
   std::optional<Replay> next_login_;
   std::optional<Replay> next_settings_;
+  ResumableState resumable_;
 
   Link link_ = Link::kNone;
   Route route_;  // as advance() last saw it

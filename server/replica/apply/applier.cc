@@ -33,7 +33,7 @@ const CommandSpec& logged_command_spec(Args args) {
 Applier::Applier(Consensus& consensus, StateMachine& state, DatasetLifecycle& dataset,
                  WriteBatches& batches, KeyObservers& observers, DigestChecks& digests,
                  const PoisonVote& poison_vote, const Executor& executor,
-                 Defragmenter& defragmenter, raft::Index last_index)
+                 Defragmenter& defragmenter, const raft::RecoveredState& recovered)
     : consensus_(consensus),
       state_(state),
       dataset_(dataset),
@@ -43,7 +43,10 @@ Applier::Applier(Consensus& consensus, StateMachine& state, DatasetLifecycle& da
       poison_vote_(poison_vote),
       executor_(executor),
       defragmenter_(defragmenter),
-      record_progress_until_(last_index + kProgressEntriesBeyondLog),
+      record_progress_until_(recovered.last_index + kProgressEntriesBeyondLog),
+      recovered_index_(recovered.last_index),
+      recovered_time_us_(recovered.last_time_us),
+      started_us_(consensus.ports().now_monotonic_us()),
       budget_(consensus.options().apply_slice_us),
       prefetcher_(state.databases()) {}
 
@@ -74,6 +77,7 @@ void Applier::apply_next() {
     replay(entry);
     consensus_.shared().set_replaying(false);
   }
+  observers_.history().entry_applied(entry.index);
   defragmenter_.observe();
   if (flush_) [[unlikely]] {
     flush_->index = entry.index;
@@ -92,6 +96,18 @@ void Applier::apply_next() {
   }
 }
 
+// True if the entry was written before this process started, and so before any of its clients
+// subscribed. They may have received the entry's messages on an earlier connection.
+bool Applier::predates_process(const raft::Entry& entry) {
+  if (entry.index <= recovered_index_ && entry.time_us <= recovered_time_us_) return true;
+  // The clock is trusted only until the first new entry, because it may step later.
+  reached_new_entries_ =
+      reached_new_entries_ || entry.term == consensus_.leading_term() ||
+      !consensus_.clock().known() ||
+      entry.time_us + consensus_.monotonic_us() >= consensus_.log_now_us() + started_us_;
+  return !reached_new_entries_;
+}
+
 void Applier::replay(const raft::Entry& entry) {
   RAFTKV_CHECK(batches_.empty(), "an entry is replayed on top of writes in flight");
   const std::string_view payload = entry.payload ? std::string_view(*entry.payload) : "";
@@ -101,8 +117,11 @@ void Applier::replay(const raft::Entry& entry) {
       {.time_us = entry.time_us, .seed = entry.index});  // unless it has stamps
   // Entries that were committed before this process started send no keyspace events again.
   const bool notifies = entry.index > dataset_.load_until();
+  const bool publishes = !predates_process(entry);
   for (CommandPosition position{.index = entry.index}; !reader_.done();) {
-    KeyListener* listener = notifies ? observers_.replay_listener() : nullptr;
+    KeyListener* listener =
+        notifies || observers_.history().active() ? observers_.replay_listener() : nullptr;
+    observers_.delivery().set_muted(!notifies);
     switch (reader_.next()) {
       case PayloadReader::Record::kReplayInputs:
         state_.set_replay_inputs(reader_.replay_inputs());
@@ -114,16 +133,28 @@ void Applier::replay(const raft::Entry& entry) {
         ++position.ordinal;
         replay_command(position, listener);
         break;
+      case PayloadReader::Record::kMessage: {
+        const auto [to_shard, channel, text] = reader_.message();
+        observers_.delivery().set_muted(!publishes);
+        observers_.defer_message({to_shard, std::string(channel), std::string(text)});
+        break;
+      }
+      case PayloadReader::Record::kCutoff:
+        observers_.defer_cutoff(reader_.cutoff());
+        break;
     }
     observers_.deliver({}, 0);
   }
+  observers_.delivery().set_muted(false);
   observers_.key_waits().serve_ready();
 }
 
 void Applier::replay_command(CommandPosition position, KeyListener* listener) {
   prefetcher_.next();
-  if (poison_vote_.skips(position)) [[unlikely]]
+  if (poison_vote_.skips(position)) [[unlikely]] {
+    observers_.history().restart_after(position.index);
     return state_.skip_write();
+  }
   ApplyProgress* record =
       position.index <= record_progress_until_ ? consensus_.options().progress : nullptr;
   if (record != nullptr) [[unlikely]]

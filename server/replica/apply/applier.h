@@ -24,11 +24,10 @@ namespace raftkv::server {
 
 class Applier {
  public:
-  // `last_index`: the end of the log when the process started.
   Applier(Consensus& consensus, StateMachine& state, DatasetLifecycle& dataset,
           WriteBatches& batches, KeyObservers& observers, DigestChecks& digests,
           const PoisonVote& poison_vote, const Executor& executor, Defragmenter& defragmenter,
-          raft::Index last_index);
+          const raft::RecoveredState& recovered);
 
   void begin_turn() { budget_.begin_turn(); }
   // True if enqueue_committed() may be called. While false, committed entries stay in the Raft
@@ -56,6 +55,7 @@ class Applier {
            (dataset_.waits_for_snapshot() || defragmenter_.holds_writes());
   }
   void apply_next();
+  bool predates_process(const raft::Entry& entry);
   void replay(const raft::Entry& entry);
   void replay_command(CommandPosition position, KeyListener* listener);
   void replay_write(const CommandSpec& spec, KeyListener* listener);
@@ -71,6 +71,11 @@ class Applier {
   const Executor& executor_;
   Defragmenter& defragmenter_;
   const raft::Index record_progress_until_;  // the last index recorded in ReplicaOptions::progress
+  // The end of the log, and the monotonic time, when the process started.
+  const raft::Index recovered_index_;
+  const uint64_t recovered_time_us_;
+  const raft::MonotonicUs started_us_;
+  bool reached_new_entries_ = false;
 
   TurnBudget budget_;
   std::deque<raft::Entry> unapplied_;

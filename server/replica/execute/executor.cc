@@ -322,6 +322,7 @@ void Executor::roll_back() {
   stop_script("CLUSTERDOWN leadership was lost while the script was running; no changes were made");
   const bool undone = !batches_.empty();
   batches_.roll_back();
+  observers_.history().roll_back();
   feed_.stop();
   state_.set_replay_inputs({.time_us = state_.log_time_us()});
   // Some invalidations may be dropped now.

@@ -334,11 +334,36 @@ size_t Item::publish(Publication publication) {
   published_bytes_ += publication.channel.size() + publication.message.size();
   if (published_bytes_ > limit) stop(entry_too_large_error(limit));
   const size_t receivers = pub_sub_.subscriptions().subscribers_of(publication);
-  observers_.defer([this, kept = std::move(publication)]() mutable {
-    pub_sub_.publish(std::move(kept), gates_.push_gate());
-  });
+  if (may_write_ && requester_->receipts != nullptr && requester_->receipts->logs_messages()) {
+    log_message(std::move(publication));
+  } else {
+    observers_.defer([this, kept = std::move(publication)]() mutable {
+      pub_sub_.publish(std::move(kept), gates_.push_gate());
+    });
+  }
   check_ceiling();
   return receivers;
+}
+
+void Item::log_message(Publication publication) {
+  ceiling_->pause();
+  append_message(records_, {publication.to_shard, publication.channel, publication.message});
+  ceiling_->resume();
+  const size_t limit = consensus_.options().command_bytes_max;
+  if (records_.size() > limit) stop(entry_too_large_error(limit));
+  // Every logged item must have a place in the undo log.
+  state_.databases().undo().add([] {}, 0);
+  observers_.defer_message(std::move(publication));
+}
+
+void Item::log_cutoff(const SubscriberCutoff& cutoff) {
+  append_cutoff(records_, cutoff);
+  state_.databases().undo().add([] {}, 0);
+  observers_.defer_cutoff(cutoff);
+}
+
+void Item::depend_on_subscribers() {
+  if (view_ == View::Kind::kExecuted && observers_.history().active()) depend_on_all();
 }
 
 // Starts CLIENT TRACKING of the keys, deferred in order with the key events. So a transaction that

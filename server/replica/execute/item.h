@@ -41,6 +41,8 @@ class ReceiptWriter {
  public:
   // Called last in each item that has written. May log a record, or stop the item.
   virtual void write_receipt(Item& item) = 0;
+  // True if the client's published messages go through the log instead of the bus.
+  virtual bool logs_messages() const = 0;
 
  protected:
   ~ReceiptWriter() = default;
@@ -96,6 +98,7 @@ class Item {
   void run_as_logged(Args args, uint32_t database);
   // Applies and logs the record, and returns the result of OnceTable::apply().
   bool log_proxy_record(const ProxyRecord& record);
+  void log_cutoff(const SubscriberCutoff& cutoff);
   // True if the rules about slots apply to this item.
   bool checks_slots() const { return checks_slots_; }
   // True if the call may run by these rules; run() checks that, too. Else it has replied with an
@@ -124,6 +127,8 @@ class Item {
   // Publishes the message if the item takes effect. Returns the number of its subscribers on this
   // node.
   size_t publish(Publication publication);
+  // Call this for PUBSUB; see SidecarLinks::hides_counts().
+  void depend_on_subscribers();
   // CLIENT TRACKING: the client may cache the keys of this call.
   void track_read_keys(const CommandSpec& spec, Args args);
   // Deletes up to `limit` expired keys and fields, and returns how many.
@@ -227,6 +232,7 @@ class Item {
   void audit(acl::Audit::Record record);
   void on_result(RunResult result, const CommandSpec& spec, Args args);
   void stop_at_ceiling();
+  void log_message(Publication publication);
   void add_record(Args args, uint32_t database, std::string_view pattern_results);
 
   const Consensus& consensus_;

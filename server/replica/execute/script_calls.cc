@@ -153,6 +153,7 @@ void ScriptRunner::call_without_data(const CommandSpec& spec, Args args, resp::R
   if (can_nest(spec.session)) {  // WAIT, WAITAOF
     return requester.session->run_nested(spec.session, args, reply);
   }
+  if ((spec.flags & kPubsub) != 0) item_.depend_on_subscribers();
   LocalContext context{requester.host, requester.client, args, reply};
   item_.run_guarded([&] { spec.local(context); });
 }

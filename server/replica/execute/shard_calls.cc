@@ -122,7 +122,9 @@ void Item::show_shard(const CommandSpec& spec, resp::ReplyWriter& reply) {
   ShardInfo& info = self.shards[shard.number()];
   info = {.shard_id = host.cluster.shard_id(), .term = status.term, .leader = status.leader};
   for (const Member& member : host.cluster.members()) info.nodes.push_back(shard_node_of(member));
-  uint64_t plain_clients = 0;
+  // An idle sidecar proxy has no links. Only the leader counts the sessions, as all nodes are
+  // asked.
+  uint64_t plain_clients = consensus_.leading() ? state_.once().proxies().size() : 0;
   host.clients.for_each([&](const ClientState& client) {
     plain_clients += (client.standalone || client.sentinel) && client.id != requester_->client.id;
   });

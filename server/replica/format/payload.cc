@@ -16,6 +16,8 @@ constexpr uint64_t kHasPatternResults = uint64_t{1} << 33;
 
 constexpr uint64_t kReplayInputsRecord = 1;
 constexpr uint64_t kExpiryRecord = 2;
+constexpr uint64_t kMessageRecord = 3;
+constexpr uint64_t kCutoffRecord = 4;
 
 }  // namespace
 
@@ -57,6 +59,19 @@ void append_expiry(std::string& out, uint64_t limit) {
   for (const uint64_t number : {0UL, 0UL, kExpiryRecord, limit}) put_varint(out, number);
 }
 
+void append_message(std::string& out, const LoggedMessage& message) {
+  for (const uint64_t number : {0UL, 0UL, kMessageRecord, message.to_shard ? 1UL : 0UL})
+    put_varint(out, number);
+  put_text(out, message.channel);
+  put_text(out, message.text);
+}
+
+void append_cutoff(std::string& out, const SubscriberCutoff& cutoff) {
+  for (const uint64_t number :
+       {0UL, 0UL, kCutoffRecord, cutoff.term, cutoff.proxy, cutoff.connection})
+    put_varint(out, number);
+}
+
 uint64_t PayloadReader::varint() {
   uint64_t value = 0;
   for (unsigned shift = 0; shift < 64; shift += 7) {
@@ -87,6 +102,15 @@ PayloadReader::Record PayloadReader::next() {
   if (kind == kReplayInputsRecord) {
     replay_inputs_ = {.time_us = varint(), .seed = varint(), .writes = varint()};
     return Record::kReplayInputs;
+  }
+  if (kind == kMessageRecord) {
+    to_shard_ = varint() != 0;
+    args_ = {string(), string()};
+    return Record::kMessage;
+  }
+  if (kind == kCutoffRecord) {
+    cutoff_ = {.term = varint(), .proxy = varint(), .connection = varint()};
+    return Record::kCutoff;
   }
   RAFTKV_CHECK(kind == kExpiryRecord,
                "the log holds a record that this version does not know; upgrade this node");

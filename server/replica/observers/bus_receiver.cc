@@ -33,9 +33,9 @@ void BusReceiver::assemble(raft::NodeId from, Sender& sender, const BusFragment&
   if (!fragment.last) return;
   const size_t bytes = sizeof(Held) + sender.partial.size();
   auto message = decode_publication(std::exchange(sender.partial, {}));
-  if (!message || subscriptions_.empty()) return;
+  if (!message || !delivery_.wants_messages()) return;
   if (held_.empty() && message->user_changes <= route_.user_changes()) {
-    subscriptions_.deliver(message->publication);
+    delivery_.deliver_unlogged(message->publication);
     return;
   }
   if (held_bytes_ >= kHeldBytesMax) drop_held();
@@ -46,7 +46,7 @@ void BusReceiver::assemble(raft::NodeId from, Sender& sender, const BusFragment&
 // A subscriber that the changes revoke is closed later in this turn, without its unsent output.
 void BusReceiver::release_held() {
   while (!held_.empty() && held_.front().message.user_changes <= route_.user_changes()) {
-    subscriptions_.deliver(held_.front().message.publication);
+    delivery_.deliver_unlogged(held_.front().message.publication);
     held_bytes_ -= held_.front().bytes;
     held_.pop_front();
   }
@@ -66,7 +66,7 @@ void BusReceiver::give_up(raft::NodeId id, Sender& sender) {
 }
 
 void BusReceiver::report_loss(raft::NodeId from) {
-  const size_t subscribers = subscriptions_.disconnect_all();
+  const size_t subscribers = delivery_.report_loss();
   if (subscribers != 0) consensus_.events().messages_lost(route_.name(from), subscribers);
 }
 

@@ -11,13 +11,14 @@
 
 #include "server/replica/core/consensus.h"
 #include "server/replica/observers/bus_messages.h"
+#include "server/replica/observers/local_delivery.h"
 
 namespace raftkv::server {
 
 class BusReceiver {
  public:
-  BusReceiver(Consensus& consensus, const Subscriptions& subscriptions, BusRoute& route)
-      : consensus_(consensus), subscriptions_(subscriptions), route_(route) {}
+  BusReceiver(Consensus& consensus, LocalDelivery& delivery, BusRoute& route)
+      : consensus_(consensus), delivery_(delivery), route_(route) {}
 
   void on_fragment(raft::NodeId from, const BusFragment& fragment);
   // Call these at the end of each turn.
@@ -56,7 +57,7 @@ class BusReceiver {
   void report_loss(raft::NodeId from);
 
   Consensus& consensus_;
-  const Subscriptions& subscriptions_;
+  LocalDelivery& delivery_;
   BusRoute& route_;
   std::map<raft::NodeId, Sender> senders_;
   std::deque<Held> held_;

@@ -24,12 +24,18 @@ void KeyObservers::on_key_event(uint32_t database, EventClass event_class, std::
                       (tracking_.active() || watches_.contains(key) || key_waits_.contains(key));
   // Captures notify-keyspace-events now: a later command of the same transaction may change it.
   const EventClasses wanted = state_.settings().events;
-  const bool notifies = wanted.has(event_class) && !subscriptions_.empty();
-  if (!change && !notifies) return;
-  defer([=, this, kept = DatabaseKey(key), what = std::string(event)] {
-    if (change) notify_change(kept, event_class, what);
-    if (notifies) notify_subscribers(wanted, kept, what);
-  });
+  const bool notifies = wanted.has(event_class) && delivery_.wants_messages();
+  const bool record = history_.active();
+  const bool modifies = record && event_class != EventClass::kMiss &&
+                        event_class != EventClass::kExpired && changes_value(event);
+  if (change || notifies) {
+    defer([=, this, kept = DatabaseKey(key), what = std::string(event)] {
+      if (change) notify_change(kept, event_class, what);
+      if (notifies) notify_subscribers(wanted, kept, event_class, what, record);
+    });
+  }
+  // Nearly every write gets here, and a closure of this size needs no allocation.
+  if (modifies) defer([this, hash = DatabaseKeyHash()(key)] { history_.add_change(hash); });
   constexpr size_t kReplayedEffectsMax = 256;
   if (replaying_ && deferred_.size() >= kReplayedEffectsMax) deliver({}, 0);
 }
@@ -53,18 +59,32 @@ void KeyObservers::notify_change(const DatabaseKeyView& key, EventClass event_cl
   }
 }
 
+void KeyObservers::defer_message(Publication publication) {
+  defer([this, kept = std::move(publication), record = history_.active()]() mutable {
+    delivery_.deliver_logged(std::move(kept), record);
+  });
+}
+
+void KeyObservers::defer_cutoff(const SubscriberCutoff& cutoff) {
+  defer([this, cutoff] { history_.add_message(cutoff); });
+}
+
 void KeyObservers::notify_subscribers(EventClasses wanted, const DatabaseKeyView& key,
-                                      std::string_view event) {
+                                      EventClass event_class, std::string_view event, bool record) {
   const auto send = [&](const char* kind, std::string_view about, std::string_view message) {
-    subscriptions_.deliver({.to_shard = false,
+    Publication publication{.to_shard = false,
                             .channel = fmt::format("__{}@{}__:{}", kind, key.database, about),
-                            .message = std::string(message)});
+                            .message = std::string(message)};
+    if (event_class == EventClass::kMiss) return delivery_.deliver_unlogged(publication);
+    delivery_.deliver_logged(std::move(publication), record);
   };
   if (wanted.has(EventClass::kToKeyspace)) send("keyspace", key.key, event);
   if (wanted.has(EventClass::kToEvent)) send("keyevent", event, key.key);
 }
 
 void KeyObservers::all_changed(const AffectedDatabases& databases) {
+  if (databases.first != databases.second && history_.active())
+    defer([this] { history_.add_swap_of_databases(); });
   defer([this, databases] {
     tracking_.all_changed();
     // Each flush or swap looks at all keys that clients watch or wait for, and a script may have a
@@ -90,13 +110,23 @@ void KeyObservers::deliver_deferred(Gate gate, uint64_t author) {
   });
 }
 
+void KeyObservers::before_snapshot_install() {
+  if (last_session_before_install_) return;
+  last_session_before_install_ = state_.once().proxies().empty() ? state_.once().last_id() : 0;
+}
+
 void KeyObservers::snapshot_installed() {
   key_waits_.mark_ready(AffectedDatabases{.all = true});
   key_waits_.serve_ready();
-  // Subscribers have missed the notifications of the entries that the snapshot replaces.
+  // Subscribers have missed the notifications of the entries that the snapshot replaces. They
+  // have also missed the messages of any proxy that had a session during those entries.
+  const bool may_have_messages =
+      std::exchange(last_session_before_install_, std::nullopt) != state_.once().last_id() &&
+      state_.cluster_version() >= resp::sidecar::kResumptionVersion;
   const EventClasses& events = state_.settings().events;
-  if (events.has(EventClass::kToKeyspace) || events.has(EventClass::kToEvent)) {
-    subscriptions_.disconnect_all();
+  if (events.has(EventClass::kToKeyspace) || events.has(EventClass::kToEvent) ||
+      may_have_messages) {
+    delivery_.subscriptions().disconnect_all();
   }
 }
 

@@ -8,6 +8,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string_view>
 #include <vector>
 
@@ -15,7 +16,9 @@
 #include "server/command/core/key_events.h"
 #include "server/command/pubsub/subscriptions.h"
 #include "server/replica/core/consensus.h"
+#include "server/replica/observers/event_history.h"
 #include "server/replica/observers/key_waits.h"
+#include "server/replica/observers/local_delivery.h"
 #include "server/replica/observers/watch_table.h"
 #include "server/replica/state/state_machine.h"
 #include "server/replica/write/gates.h"
@@ -25,9 +28,15 @@ namespace raftkv::server {
 class KeyObservers final : private KeyListener {
  public:
   KeyObservers(const Consensus& consensus, const StateMachine& state, Gates& gates,
-               const Subscriptions& subscriptions)
-      : consensus_(consensus), state_(state), gates_(gates), subscriptions_(subscriptions) {}
+               EventHistory& history, LocalDelivery& delivery)
+      : consensus_(consensus),
+        state_(state),
+        gates_(gates),
+        history_(history),
+        delivery_(delivery) {}
 
+  EventHistory& history() { return history_; }
+  LocalDelivery& delivery() { return delivery_; }
   WatchTable& watches() { return watches_; }
   KeyWaits& key_waits() { return key_waits_; }
   const KeyWaits& key_waits() const { return key_waits_; }
@@ -38,7 +47,7 @@ class KeyObservers final : private KeyListener {
   KeyListener* listener() {
     replaying_ = false;
     const bool observed = !watches_.empty() || !key_waits_.empty() || tracking_.active() ||
-                          state_.settings().events.any();
+                          state_.settings().events.any() || history_.active();
     return observed ? this : nullptr;
   }
 
@@ -52,6 +61,9 @@ class KeyObservers final : private KeyListener {
 
   // Queues `effect` for deliver(), in order with the notifications of the key events so far.
   void defer(std::function<void()> effect) { deferred_.push_back(std::move(effect)); }
+  // These queue the effect of a log record.
+  void defer_message(Publication publication);
+  void defer_cutoff(const SubscriberCutoff& cutoff);
   // Runs the deferred effects. Their pushes wait behind `gate`. `author`: the id of the client of
   // this node that has caused them, or 0.
   void deliver(Gate gate, uint64_t author) {
@@ -59,6 +71,8 @@ class KeyObservers final : private KeyListener {
   }
   void discard() { deferred_ = {}; }
 
+  // Call this before the dataset is dropped for another node's.
+  void before_snapshot_install();
   // The dataset was replaced by another node's, so any key may have changed.
   void snapshot_installed();
   // The shard has stopped serving some slots.
@@ -74,18 +88,22 @@ class KeyObservers final : private KeyListener {
 
   void deliver_deferred(Gate gate, uint64_t author);
   void notify_change(const DatabaseKeyView& key, EventClass event_class, std::string_view event);
-  void notify_subscribers(EventClasses wanted, const DatabaseKeyView& key, std::string_view event);
+  void notify_subscribers(EventClasses wanted, const DatabaseKeyView& key, EventClass event_class,
+                          std::string_view event, bool record);
 
   const Consensus& consensus_;
   const StateMachine& state_;
   Gates& gates_;
-  const Subscriptions& subscriptions_;
+  EventHistory& history_;
+  LocalDelivery& delivery_;
   WatchTable watches_;
   KeyWaits key_waits_{[this] { return consensus_.ports().now_monotonic_us(); }};
   Tracking tracking_;
   std::vector<std::function<void()>> deferred_;
   uint64_t author_ = 0;      // of the effects that are being delivered
   size_t scanned_keys_ = 0;  // in this turn, for flushes and swaps
+  // OnceTable::last_id() before a snapshot is installed; 0 if a proxy had a session.
+  std::optional<uint64_t> last_session_before_install_;
   bool replaying_ = false;
   bool knows_leader_ = false;
   raft::MonotonicUs leaderless_deadline_us_ = UINT64_MAX;  // if there is still no leader by then

@@ -10,7 +10,7 @@
 namespace raftkv::server {
 
 void PubSub::publish(Publication publication, Gate gate) {
-  gates_.push_behind(gate, [&] { subscriptions_.deliver(publication); });
+  gates_.push_behind(gate, [&] { delivery_.deliver_unlogged(publication); });
   if (gates_.is_open(gate)) {
     send(publication);
   } else {
@@ -60,12 +60,12 @@ void PubSub::end_turn() {
     bus->receiver.acknowledge();
     bus->sender.send();
   }
-  subscriptions_.limit_time(delivery_ns_max_);
+  subscriptions().limit_time(delivery_ns_max_);
   // A node that was removed, or whose shard was removed or replaced, gets no messages any more.
   const ShardPhase phase = shard_route_.shard.phase();
   const bool is_member =
       members_.belongs() && phase != ShardPhase::kLeft && phase != ShardPhase::kDetached;
-  if (std::exchange(is_member_, is_member) && !is_member) subscriptions_.disconnect_all();
+  if (std::exchange(is_member_, is_member) && !is_member) subscriptions().disconnect_all();
 }
 
 raft::MonotonicUs PubSub::next_deadline() const {

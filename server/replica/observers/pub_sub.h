@@ -15,6 +15,7 @@
 #include "server/replica/group/shard_peers.h"
 #include "server/replica/observers/bus_receiver.h"
 #include "server/replica/observers/bus_sender.h"
+#include "server/replica/observers/local_delivery.h"
 #include "server/replica/state/state_machine.h"
 #include "server/replica/write/gates.h"
 
@@ -23,18 +24,18 @@ namespace raftkv::server {
 class PubSub final : private GatedOutput {
  public:
   PubSub(Consensus& consensus, const Members& members, ShardPeers& shard_peers, Gates& gates,
-         const StateMachine& state)
+         const StateMachine& state, LocalDelivery& delivery)
       : members_(members),
         gates_(gates),
         held_bytes_max_(consensus.options().queue_bytes_max),
         delivery_ns_max_(consensus.options().delivery_ns_max()),
+        delivery_(delivery),
         member_route_(consensus, members, state.users()),
         shard_route_(shard_peers, state.shard()),
-        member_bus_(consensus, subscriptions_, member_route_),
-        shard_bus_(consensus, subscriptions_, shard_route_) {}
+        member_bus_(consensus, delivery, member_route_),
+        shard_bus_(consensus, delivery, shard_route_) {}
 
-  Subscriptions& subscriptions() { return subscriptions_; }
-  const Subscriptions& subscriptions() const { return subscriptions_; }
+  Subscriptions& subscriptions() const { return delivery_.subscriptions(); }
 
   // Sends the message to the subscribers of all nodes once `gate` is open. That of SPUBLISH stays
   // in this shard.
@@ -90,8 +91,8 @@ class PubSub final : private GatedOutput {
     const ShardState& shard;
   };
   struct Bus {
-    Bus(Consensus& consensus, const Subscriptions& subscriptions, BusRoute& route)
-        : sender(consensus, route), receiver(consensus, subscriptions, route) {}
+    Bus(Consensus& consensus, LocalDelivery& delivery, BusRoute& route)
+        : sender(consensus, route), receiver(consensus, delivery, route) {}
     void on_message(uint64_t from, std::string_view message);
 
     BusSender sender;
@@ -114,7 +115,7 @@ class PubSub final : private GatedOutput {
   Gates& gates_;
   const size_t held_bytes_max_;
   const uint64_t delivery_ns_max_;
-  Subscriptions subscriptions_;
+  LocalDelivery& delivery_;
   MemberRoute member_route_;
   ShardRoute shard_route_;
   Bus member_bus_;

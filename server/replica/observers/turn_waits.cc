@@ -11,6 +11,7 @@ bool is_same_for_all(WaitReason reason) {
     case WaitReason::kReadable:
     case WaitReason::kWritable:
     case WaitReason::kBus:
+    case WaitReason::kSubscribers:
     case WaitReason::kHandoff:
     case WaitReason::kSuccessor:
     case WaitReason::kPause:

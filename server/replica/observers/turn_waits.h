@@ -12,21 +12,22 @@ namespace raftkv::server {
 // What a command waits for.
 enum class WaitReason : uint8_t {
   kNone,
-  kDrained,     // the replies to the commands before it
-  kIdle,        // Executor::idle()
-  kReadable,    // Executor::may_read()
-  kWritable,    // Executor::may_write()
-  kReadIndex,   // its round of the ReadBarrier, or an entry that settles a TTL
-  kReplicated,  // WAIT; in ReplicationWaits
-  kSynced,      // WAITAOF: until this node has synced the last write; in ReplicationWaits
-  kAdmin,       // RAFT.MEMBERS, RAFT.TRANSFER
-  kSaved,       // SAVE
-  kUsers,       // the outcome of a change of its user
-  kBus,         // room for more published messages
-  kHandoff,     // the handoff of the slots that this shard has imported
-  kSuccessor,   // the end of the election of a leadership transfer
-  kPause,       // the end of a pause of all commands
-  kWritePause,  // the end of a pause of writes
+  kDrained,      // the replies to the commands before it
+  kIdle,         // Executor::idle()
+  kReadable,     // Executor::may_read()
+  kWritable,     // Executor::may_write()
+  kReadIndex,    // its round of the ReadBarrier, or an entry that settles a TTL
+  kReplicated,   // WAIT; in ReplicationWaits
+  kSynced,       // WAITAOF: until this node has synced the last write; in ReplicationWaits
+  kAdmin,        // RAFT.MEMBERS, RAFT.TRANSFER
+  kSaved,        // SAVE
+  kUsers,        // the outcome of a change of its user
+  kBus,          // room for more published messages
+  kSubscribers,  // the end of SidecarLinks::hides_counts()
+  kHandoff,      // the handoff of the slots that this shard has imported
+  kSuccessor,    // the end of the election of a leadership transfer
+  kPause,        // the end of a pause of all commands
+  kWritePause,   // the end of a pause of writes
 };
 
 // A session, as the lists of waiting commands see it.

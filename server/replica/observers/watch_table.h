@@ -61,6 +61,11 @@ class Watches {
   size_t size() const { return keys_.size(); }
   size_t memory() const { return bytes_; }
   bool empty() const { return keys_.empty(); }
+  // Calls visit(key, existed) in the order of add(), but skips the `first` keys.
+  template <typename Visit>
+  void for_each_from(size_t first, Visit visit) const {
+    for (size_t i = first; i < keys_.size(); ++i) visit(keys_[i].entry->first, keys_[i].existed);
+  }
 
   // True if EXEC must fail.
   bool broken() const { return broken_; }

@@ -202,6 +202,7 @@ Result<OnceTable> OnceTable::decode(std::string_view bytes) {
     table.receipt_bytes_ += at->second.receipt_bytes;
     table.range_count_ += at->second.range_count();
     ++table.counts_by_owner_[at->second.owner];
+    table.bind_proxy(*at, at->second.proxy_key);
   }
   if (reader.failed()) return damaged_sessions_error("the data is truncated");
   if (!reader.rest().empty()) return damaged_sessions_error("unexpected trailing bytes");

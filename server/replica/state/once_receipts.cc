@@ -1,4 +1,6 @@
 // The part of the session table that serves sidecar proxies.
+#include <algorithm>
+
 #include "base/check.h"
 #include "base/wire.h"
 #include "resp/sidecar_protocol.h"
@@ -29,7 +31,8 @@ std::optional<OnceTable::ProxySession> OnceTable::proxy_session(uint64_t id) con
   const auto at = sessions_.find(id);
   if (at == sessions_.end()) return std::nullopt;
   const OnceSession& session = at->second;
-  return ProxySession{session.proxy_key, session.used_us + session.ttl_us / 8};
+  return ProxySession{session.proxy_key,
+                      session.used_us + std::min(session.ttl_us / 8, kProxyRenewalUs)};
 }
 
 bool OnceTable::apply(const ProxyRecord& record, uint64_t now_us) {
@@ -40,8 +43,9 @@ bool OnceTable::apply(const ProxyRecord& record, uint64_t now_us) {
   if (record.key != 0) {
     save_counters_for_undo(*at);
     touch_session(*at, now_us);
-    data::record_undo(undo_, 0, [&session, key = session.proxy_key] { session.proxy_key = key; });
-    session.proxy_key = record.key;
+    data::record_undo(undo_, 0,
+                      [this, &entry = *at, key = session.proxy_key] { bind_proxy(entry, key); });
+    bind_proxy(*at, record.key);
   }
   const ReceiptKey last_acknowledged{record.connection, record.acknowledged};
   for (auto next = session.receipts.lower_bound({record.connection, 0});
@@ -81,6 +85,12 @@ std::optional<std::string> OnceTable::stored_replies(uint64_t id, uint64_t conne
     first = at->first.second;
   }
   return replies;
+}
+
+void OnceTable::bind_proxy(SessionEntry& session, uint64_t key) {
+  proxies_.erase({session.second.proxy_key, session.first});
+  session.second.proxy_key = key;
+  if (key != 0) proxies_.emplace(key, session.first);
 }
 
 void OnceTable::insert_receipt(OnceSession& session, ReceiptKey key, Receipt receipt) {

@@ -124,6 +124,7 @@ void OnceTable::link(Sessions::node_type node) {
   receipt_bytes_ += session.second.receipt_bytes;
   range_count_ += session.second.range_count();
   ++counts_by_owner_[session.second.owner];
+  if (session.second.proxy_key != 0) proxies_.emplace(session.second.proxy_key, session.first);
 }
 
 OnceTable::Sessions::node_type OnceTable::unlink(Sessions::iterator at) {
@@ -133,6 +134,7 @@ OnceTable::Sessions::node_type OnceTable::unlink(Sessions::iterator at) {
   receipt_bytes_ -= at->second.receipt_bytes;
   range_count_ -= at->second.range_count();
   if (--counts_by_owner_[at->second.owner] == 0) counts_by_owner_.erase(at->second.owner);
+  proxies_.erase({at->second.proxy_key, at->first});
   return sessions_.extract(at);
 }
 

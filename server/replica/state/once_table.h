@@ -125,6 +125,8 @@ class OnceTable final : public storage::SnapshotPart {
 
   // The overhead of a receipt. It decides whether one fits, so it must not change.
   static constexpr size_t kReceiptBytes = 96;
+  // A running proxy's session is renewed after this time, or after an eighth of its TTL if less.
+  static constexpr uint64_t kProxyRenewalUs = 15'000'000;
   struct ProxySession {
     uint64_t key = 0;  // 0: no proxy has bound the session
     uint64_t renewal_due_us = 0;
@@ -137,6 +139,8 @@ class OnceTable final : public storage::SnapshotPart {
   // The frames of all stored replies from request `first` on; nothing if some are missing. The
   // session must exist.
   std::optional<std::string> stored_replies(uint64_t id, uint64_t connection, uint64_t first) const;
+  // The key and the session number of each proxy.
+  const std::set<std::pair<uint64_t, uint64_t>>& proxies() const { return proxies_; }
   // The part of bytes() that receipts take.
   size_t receipt_bytes() const { return receipt_bytes_; }
 
@@ -158,6 +162,8 @@ class OnceTable final : public storage::SnapshotPart {
   static constexpr size_t kListedMax = 1000;
   // Includes expired sessions that are not removed yet.
   size_t count() const { return sessions_.size(); }
+  // The number of the session that was opened last.
+  uint64_t last_id() const { return last_id_; }
   // About how much memory the table takes.
   size_t bytes() const { return bytes_; }
   // 0: no limit, because no log entry has set one.
@@ -255,6 +261,7 @@ class OnceTable final : public storage::SnapshotPart {
   void insert_reply(SessionEntry& session, std::list<CachedReply>::iterator before,
                     CachedReply reply);
   CachedReply take_reply(SessionEntry& session, std::list<CachedReply>::iterator reply);
+  void bind_proxy(SessionEntry& session, uint64_t key);
   void insert_receipt(OnceSession& session, ReceiptKey key, Receipt receipt);
   Receipts::node_type take_receipt(OnceSession& session, Receipts::iterator receipt);
 
@@ -266,6 +273,7 @@ class OnceTable final : public storage::SnapshotPart {
   std::set<ExpiryKey> by_expiry_;               // of all sessions
   std::set<ExpiryKey> sessions_with_replies_;   // of the sessions that have cached replies
   std::map<uint64_t, size_t> counts_by_owner_;  // none is 0
+  std::set<std::pair<uint64_t, uint64_t>> proxies_;
   uint64_t last_id_ = 0;
   size_t bytes_ = 0;
   size_t bytes_max_ = 0;

@@ -29,7 +29,6 @@ class Scenario(NamedTuple):
     script: str
     packages: tuple  # of npm or Debian, which the scenario tests
     worker: tuple = ()  # a second process, which is started again whenever it ends
-    exactly_once_flags: tuple = ()  # for the worker, as docs/using/sidecar.md advises
 
 
 SCENARIOS = {
@@ -52,7 +51,6 @@ SCENARIOS = {
         "celery_tasks.py",
         ("python3-celery",),
         (PYTHON, "-m", "celery", "-A", "celery_tasks", "worker", "--pool=threads", "--concurrency=4"),
-        ("--without-gossip", "--without-mingle"),
     ),
     "rq": Scenario("rq_jobs.py", ("python3-rq",), ("rq", "worker", "--with-scheduler")),
     "sidekiq": Scenario(
@@ -227,8 +225,7 @@ def run_scenario(place, scenario, folder, log):
     }
     script = os.path.basename(scenario.script)
     command = [INTERPRETERS[os.path.splitext(script)[1]], script]
-    worker = scenario.worker + (scenario.exactly_once_flags if "EXACTLY_ONCE" in options["env"] else ())
-    with Supervised(worker, stdin=subprocess.DEVNULL, stdout=log, **options):
+    with Supervised(scenario.worker, stdin=subprocess.DEVNULL, stdout=log, **options):
         process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, **options)
         timer = threading.Timer(SCENARIO_S * TIME_FACTOR, process.kill)
         timer.start()

@@ -16,8 +16,6 @@ app.conf.update(
     broker_transport_options={"visibility_timeout": 10, **SENTINEL},
     result_backend_transport_options=SENTINEL,
     task_acks_late=True,
-    # Remote control and gossip use pub/sub. A worker that loses a subscription requeues its unacknowledged tasks.
-    worker_enable_remote_control=not EXACTLY_ONCE,
     worker_hijack_root_logger=False,
 )
 
@@ -63,8 +61,7 @@ def check_features():
     assert failed.failed()
     begin = time.time()
     assert now.apply_async(countdown=1).get(timeout=60) >= begin + 1
-    if app.conf.worker_enable_remote_control:
-        assert list(app.control.inspect(timeout=20, limit=1).ping().values()) == [{"ok": "pong"}]
+    assert list(app.control.inspect(timeout=20, limit=1).ping().values()) == [{"ok": "pong"}]
 
 
 def check_none_is_lost():

@@ -31,9 +31,8 @@ class Failovers(unittest.TestCase):
         with Cluster(3, single=True) as cluster, contextlib.ExitStack() as stack:
             # Even a follower's standalone port is enough to discover the members.
             proxy = stack.enter_context(Sidecar(cluster, nodes=f"localhost:{cluster.followers()[0].single_port}"))
-            writer, worker, subscriber = (stack.enter_context(proxy.connect()) for _ in range(3))
+            writer, worker = (stack.enter_context(proxy.connect()) for _ in range(2))
             worker.send("BLPOP", "jobs", 0)
-            subscriber.call("SUBSCRIBE", "news")
             self.assertEqual(writer.pipeline([("SELECT", 1), ("SET", "n", 0)]), ["OK", "OK"])
             count, stop = 0, threading.Event()
 
@@ -61,7 +60,6 @@ class Failovers(unittest.TestCase):
             writing.result()
             cluster.call("RPUSH", "jobs", "job")
             self.assertEqual(worker.read(), [b"jobs", b"job"])
-            self.assertTrue(subscriber.closed_within(TIME_FACTOR))
             self.assertGreaterEqual(proxy.metric("lost_links_total"), 3)
 
     def test_an_outage_gives_unknown_and_the_connection_stays_open(self):
@@ -145,10 +143,10 @@ class OneNode(ClusterTestCase):
         self.assertEqual(self.client.read(), 1)
         self.assertEqual(self.client.pipeline([("MULTI",), ("SET", "k", "mine"), ("EXEC",)]), ["OK", "QUEUED", None])
 
-    def test_a_backup_with_receipts_can_be_restored(self):
+    def test_a_backup_with_receipts_and_messages_can_be_restored(self):
         archive, dump = self.path + ".archive", self.path + ".rdb"
         for key in ("in-snapshot", "in-log"):
-            self.client.call("INCR", key)
+            self.client.pipeline([("PUBLISH", "news", "hello"), ("INCR", key)])
             self.proxy.kill()
             done = self.cluster.run_cli("backup", "--to", archive)
             self.assertEqual(done.returncode, 0, done.stderr)
@@ -157,6 +155,10 @@ class OneNode(ClusterTestCase):
         done = self.cluster.run_cli("restore", archive, "--out", dump)
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertIn(b"in-log", pathlib.Path(dump).read_bytes())
+
+    def test_an_idle_proxy_counts_as_an_obstacle_to_sharding(self):
+        report = self.node.call("RAFT.SHARD", "STATE")
+        self.assertGreaterEqual(report[report.index(b"plain_clients") + 1], 1)
 
     def test_a_closed_session_is_replaced(self):
         self.node.call("RAFT.SESSION", "CLOSE", *self.sessions())
@@ -193,6 +195,22 @@ class OneNode(ClusterTestCase):
         self.proxy.start()
         with self.proxy.connect() as client:
             self.assertEqual(client.call("INCR", "n"), 2)
+
+
+class Limits(unittest.TestCase):
+    def test_a_new_proxy_can_publish_and_delete_far_above_maxmemory(self):
+        with Cluster(1) as cluster:
+            cluster.call("SETRANGE", "large", 30_000_000, "x")
+            self.assertEqual(cluster.call("CONFIG", "SET", "maxmemory", "16mb"), "OK")
+            with Sidecar(cluster) as proxy, proxy.connect() as client:
+                self.assertRegex(client.call("SET", "k", "v"), "^OOM")
+                self.assertEqual(client.pipeline([("PUBLISH", "c", "m"), ("DEL", "large")]), [0, 1])
+
+    def test_strangers_behind_a_proxy_do_not_lock_out_the_administrator(self):
+        with Cluster(1, ["--maxclients=20"], password="secret") as cluster, Sidecar(cluster) as proxy:
+            for _ in range(30):
+                self.assertRegex(self.enterContext(proxy.connect()).call("PING"), "^NOAUTH")
+            self.assertEqual(cluster.nodes[0].call("PING"), "PONG")
 
 
 class Access(unittest.TestCase):

@@ -76,7 +76,7 @@ class Add(JoiningTestCase):
         node = self.shards[1].nodes[0]
         with Connection((node.host, node.single_port), 10) as plain:
             plain.call("SET", "a", 1)
-            self.assert_refused("there is 1 client on the standalone and Sentinel ports.", "add", new)
+            self.assert_refused("there is 1 client on the standalone and Sentinel ports", "add", new)
         node.call("MGET", "a", "b")
         self.assert_refused("At least 1 call made since the nodes started would have failed", "add", new)
         with Connection((node.host, node.port), 10) as client:

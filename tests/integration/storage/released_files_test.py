@@ -14,7 +14,7 @@ from tests.harness.cluster import BUILD_DIR, ROOT, SERVER, Cluster, patience, un
 from tests.harness.ports import HOST, free_port_base
 from tests.harness.sidecar import SidecarLink
 
-RELEASES = sorted(glob.glob(os.path.join(ROOT, "tests", "fixtures", "version-*")))
+RELEASES = sorted(map(os.path.dirname, glob.glob(os.path.join(ROOT, "tests", "fixtures", "version-*", "digests.json"))))
 PROXY_SESSION_TTL_S = 10 * 365 * 86400  # the maximum
 
 

@@ -85,7 +85,7 @@ void ChangeStreams::apply(uint32_t shard, const raft::Entry& entry) {
     } else if (record == kExpiry) {
       state.expire(reader.expiry_limit());
       tell_shadows(&StreamShadow::after_expiry);
-    } else {
+    } else if (record == kCommand) {
       resp::ReplyWriter reply(unread);
       server::PatternResults results(reader.pattern_results());
       state.run_write(*server::CommandTable::instance().resolve(reader.args()), reader.args(),

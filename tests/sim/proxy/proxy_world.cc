@@ -1,5 +1,6 @@
 #include "tests/sim/proxy/proxy_world.h"
 
+#include <algorithm>
 #include <stdexcept>
 
 namespace raftkv::sim {
@@ -10,7 +11,15 @@ constexpr uint64_t kProxyTickUs = 4000;
 constexpr uint64_t kProxyFaultsUs = 4'000'000;
 constexpr uint64_t kProxyPatienceUs = 120'000'000;
 
-enum ProxyRole : uint8_t { kProducer, kConsumer, kWatcher, kOtherWatcher, kPipeliner, kRoleCount };
+enum ProxyRole : uint8_t {
+  kProducer,
+  kConsumer,
+  kWatcher,
+  kOtherWatcher,
+  kPipeliner,
+  kPublisher,
+  kRoleCount
+};
 
 // Keeps the faults, except those for which a client rightly gets an error.
 Profile for_proxy(Profile profile, Random& random) {
@@ -20,6 +29,8 @@ Profile for_proxy(Profile profile, Random& random) {
   profile.disk_full = profile.upgrades = profile.node.memory_stops = 0;
   server::ReplicaOptions& options = profile.node.options;
   options.maxmemory = options.busy_reply_ms = 0;
+  // A script that is slowed down by the faults would be aborted.
+  options.main_busy_us = kProxyPatienceUs;
   options.once.ttl_s = server::kSessionTtlMaxS;
   if (random.chance(0.5)) options.once.reply_bytes_max = random.between(1, 1000);
   return profile;
@@ -34,6 +45,9 @@ ProxyWorld::ProxyWorld(uint64_t seed, const Profile& profile)
       context_{.secret = std::string(resp::sidecar::kSecretBytes, 's'),
                .outcome_timeout_ms = UINT64_MAX} {
   for (uint64_t role = 0; role < kRoleCount; ++role) clients_.emplace_back(context_, role);
+  send(clients_.back(), "RAFT.SETTING notify-keyspace-events E$", "OK");
+  send(clients_.back(), "SELECT 5", "OK");
+  add_subscriber();
   cluster_.after_turn = [this](SimNode& node) { after_turn(node); };
   cluster_.before_end = [this](SimNode& node) {
     for (const auto& link : links_) {
@@ -46,6 +60,8 @@ ProxyWorld::ProxyWorld(uint64_t seed, const Profile& profile)
 
 std::string ProxyWorld::run() {
   const auto answered = [this] {
+    if (subscription_.due_from <= published_ && subscription_.last_received < published_)
+      return false;
     return popped_ == pushed_ && std::ranges::all_of(clients_, [](const Client& client) {
              return client.id == kConsumer || client.expected.empty();
            });
@@ -93,6 +109,8 @@ void ProxyWorld::tick() {
   find_leader();
   if (leader_ != nullptr && context_.route.session == 0) open_session();
   for (Client& client : clients_) serve(client);
+  if (clients_.back().connection.finished()) add_subscriber();
+  announce_resumption();
   links_.remove_if([](const auto& link) { return link->closed; });
   for (const auto& link : links_) carry(link);
   world_.after(kProxyTickUs, [this] { tick(); });
@@ -123,6 +141,14 @@ void ProxyWorld::open_session() {
   if (number == 1) context_.route.session = opened_session_;
   if (number > 1) opened_session_ = number;
   std::exchange(control_, nullptr)->abandoned = true;
+}
+
+// Sometimes too early, so that the subscriber misses the grace period.
+void ProxyWorld::announce_resumption() {
+  if (context_.route.session == 0 || announced_term_ == context_.route.term) return;
+  if (clients_.back().connection.awaits_resumption() && !world_.random().chance(0.05)) return;
+  announced_term_ = context_.route.term;
+  connect()->to_node = fmt::format("RAFT.PROXY RENEW {} {}\n", context_.secret, opened_session_);
 }
 
 std::shared_ptr<ProxyWorld::Link> ProxyWorld::connect() {
@@ -177,7 +203,10 @@ void ProxyWorld::serve(Client& client) {
   if (client.link) {
     client.link->to_node += connection.to_leader.view();
     connection.to_leader.clear();
-    if (client.link->closed || (!stopping_ && world_.random().chance(cut_chance_)))
+    // A subscriber should usually live until the next leader change.
+    const bool spared = client.id >= kRoleCount && !connection.awaits_resumption();
+    if (client.link->closed ||
+        (!stopping_ && world_.random().chance(cut_chance_ / (spared ? 20 : 1))))
       connection.drop_link();
     if (!connection.has_link()) std::exchange(client.link, nullptr)->abandoned = true;
   }
@@ -198,9 +227,15 @@ void ProxyWorld::send(Client& client, const std::string& command, const std::str
 }
 
 void ProxyWorld::check_replies(Client& client) {
-  if (client.connection.finished()) throw std::runtime_error("a connection was closed");
+  const bool subscribes = client.id >= kRoleCount;
+  if (client.connection.finished() && !subscribes)
+    throw std::runtime_error("a connection was closed");
   for (std::string_view bytes = client.connection.to_client.view(); !bytes.empty();) {
     const Reply reply = take_reply(bytes);
+    if (subscribes && reply.items.at(0).text.ends_with("message")) {
+      check_message(reply.items.back().integer);
+      continue;
+    }
     const auto [command, check] = client.expected.at(0);
     client.expected.pop_front();
     if (reply.is_error() || !check(reply))
@@ -208,6 +243,8 @@ void ProxyWorld::check_replies(Client& client) {
           fmt::format("client {}: {} got {}", client.id, command, to_text(reply)));
   }
   client.connection.to_client.clear();
+  if (subscription_.last_received >= subscription_.first_uncounted)
+    throw std::runtime_error("a subscriber has continued after a count without it");
 }
 
 void ProxyWorld::issue(Client& client) {
@@ -222,7 +259,9 @@ void ProxyWorld::issue(Client& client) {
   } else if (client.id == kPipeliner) {
     for (uint64_t count = world_.random().between(1, 6); count > 0; --count)
       issue_on_own_keys(client);
-  } else if (client.id >= kWatcher && client.expected.empty()) {
+  } else if (client.id == kPublisher) {
+    for (uint64_t count = world_.random().between(1, 3); count > 0; --count) issue_message(client);
+  } else if ((client.id == kWatcher || client.id == kOtherWatcher) && client.expected.empty()) {
     issue_watched_update(client);
   }
 }
@@ -264,6 +303,52 @@ void ProxyWorld::issue_watched_update(Client& client) {
     });
     return value.integer >= at_least;
   });
+}
+
+void ProxyWorld::issue_message(Client& client) {
+  const int64_t number = ++published_;
+  const auto counted = [this, number](const Reply& reply) {
+    const Reply& count = reply.items.empty() ? reply : reply.items.back();
+    if (count.integer == 0 && number >= subscription_.due_from)
+      subscription_.first_uncounted = std::min(subscription_.first_uncounted, number);
+    return count.kind == Reply::Kind::kInteger;
+  };
+  switch (world_.random().below(5)) {
+    case 0:
+      return send(client, fmt::format("PUBLISH news {}", number), counted);
+    case 1:
+      return send(client, fmt::format("SPUBLISH news {}", number), counted);
+    case 2:
+      return send(client, fmt::format("SET {} notifies PX 50", number), "OK");
+    case 3:
+      return send(client,
+                  fmt::format("EVAL \"return redis.call('PUBLISH','news',ARGV[1])\" 0 {}", number),
+                  counted);
+    default:
+      send(client, "MULTI", "OK");
+      send(client, fmt::format("PUBLISH news {}", number), "QUEUED");
+      return send(client, "EXEC", counted);
+  }
+}
+
+// Replaces the previous subscriber, if there is one.
+void ProxyWorld::add_subscriber() {
+  const uint64_t id = clients_.back().id + 1;
+  if (id > kRoleCount) clients_.pop_back();
+  Client& client = clients_.emplace_back(context_, id);
+  subscription_ = {};
+  send(client, "SUBSCRIBE news", "['subscribe', 'news', 1]");
+  send(client, "PSUBSCRIBE *@5__:set", "['psubscribe', '*@5__:set', 2]");
+  send(client, "SSUBSCRIBE news", [this](const Reply& reply) {
+    subscription_.due_from = published_ + 1;
+    return reply.items.at(2).integer == 1;
+  });
+}
+
+void ProxyWorld::check_message(int64_t number) {
+  const int64_t last = std::exchange(subscription_.last_received, number);
+  if (number <= last || number > std::max(last + 1, subscription_.due_from))
+    throw std::runtime_error(fmt::format("the subscriber got message {} after {}", number, last));
 }
 
 }  // namespace raftkv::sim

@@ -1,6 +1,7 @@
 // Clients of a sidecar proxy in a simulated cluster. Their links break at random bytes, and the
 // nodes go on executing the input of abandoned links. Each client knows every reply in advance, so
-// no error, duplicate, lost pop or reordering is tolerated.
+// no error, duplicate, lost pop or reordering is tolerated. A subscriber may be disconnected, but
+// until then it must get each message once, in order, and be counted by its publisher.
 #pragma once
 
 #include <list>
@@ -42,10 +43,17 @@ class ProxyWorld {
     uint64_t database = 0;
     int64_t counters[2] = {};  // by database
   };
+  // Messages are numbered from 1.
+  struct Subscription {
+    int64_t due_from = INT64_MAX;  // the first message that was sent after the confirmation
+    int64_t last_received = 0;
+    int64_t first_uncounted = INT64_MAX;  // PUBLISH has returned 0 for this due message
+  };
 
   void tick();
   void find_leader();
   void open_session();
+  void announce_resumption();
   std::shared_ptr<Link> connect();
   void carry(const std::shared_ptr<Link>& link);
   void after_turn(const SimNode& node);
@@ -55,6 +63,9 @@ class ProxyWorld {
   void issue(Client& client);
   void issue_on_own_keys(Client& client);
   void issue_watched_update(Client& client);
+  void issue_message(Client& client);
+  void add_subscriber();
+  void check_message(int64_t number);
   static void send(Client& client, const std::string& command, Check check);
   static void send(Client& client, const std::string& command, const std::string& reply);
   void run_until(const std::function<bool()>& done, const char* what);
@@ -72,6 +83,9 @@ class ProxyWorld {
   int64_t pushed_ = 0;
   int64_t popped_ = 0;
   int64_t updates_ = 0;
+  int64_t published_ = 0;
+  Subscription subscription_;  // of the last client
+  uint64_t announced_term_ = 0;
 };
 
 }  // namespace raftkv::sim

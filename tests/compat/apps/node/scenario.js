@@ -87,4 +87,4 @@ function run(scenario) {
       });
 }
 
-module.exports = {assert, awaitJobs, sleep, until, run, whileLeaderIsLost, tellLongestPause, address, url};
+module.exports = {assert, awaitJobs, sleep, until, run, whileLeaderIsLost, tellLongestPause, address, url, EXACTLY_ONCE};

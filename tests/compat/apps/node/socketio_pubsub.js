@@ -3,7 +3,7 @@
 
 const Redis = require('ioredis');
 const {createAdapter, createShardedAdapter} = require('@socket.io/redis-adapter');
-const {address, assert, run, until, whileLeaderIsLost} = require('./scenario');
+const {address, assert, run, until, whileLeaderIsLost, EXACTLY_ONCE} = require('./scenario');
 const {checkFeatures, startServer} = require('./socketio');
 
 // Not node-redis: the adapter does not expect that PUBLISH can fail. ioredis sends it again.
@@ -18,7 +18,7 @@ run(async () => {
   await checkFeatures(await startServers(createShardedAdapter)); // SSUBSCRIBE and SPUBLISH
   const servers = await startServers(createAdapter);
   const clients = await checkFeatures(servers);
-  await whileLeaderIsLost(async (number) => servers[0].emit('news', number));
+  const sent = await whileLeaderIsLost(async (number) => servers[0].emit('news', number));
   // As with any Redis, a message is lost if no subscriber is connected.
   await until(() => {
     servers[0].emit('news', 'afterwards');
@@ -26,4 +26,5 @@ run(async () => {
   });
   const numbers = clients[1].seen.filter(Number.isInteger);
   assert.ok(numbers.every((number, i) => i === 0 || number > numbers[i - 1]), 'news came twice, or in disorder');
+  if (EXACTLY_ONCE) assert.equal(numbers.length, sent.length, 'news was lost');
 });

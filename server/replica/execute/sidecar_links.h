@@ -1,0 +1,96 @@
+// The links of sidecar proxies on a leader. A subscriber must not resume after a client has seen a
+// subscriber count without it. So such a count is revealed only after a SubscriberCutoff is logged,
+// and a new leader first gives the proxies time to resume their subscribers. Main thread only.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <set>
+#include <utility>
+
+#include "raft/types.h"
+#include "server/replica/core/consensus.h"
+#include "server/replica/execute/executor.h"
+#include "server/replica/observers/event_history.h"
+#include "server/replica/write/gates.h"
+
+namespace raftkv::server {
+
+using LinkId = std::pair<uint64_t, uint64_t>;  // the proxy's key, and its number for the connection
+
+class AttachedLink {
+ public:
+  // Makes sure that no further request of this link runs.
+  virtual void fence() = 0;
+  virtual void refresh_checkpoint() = 0;
+
+ protected:
+  ~AttachedLink() = default;
+};
+
+class SidecarLinks final : private GatedOutput {
+ public:
+  SidecarLinks(const Consensus& consensus, const StateMachine& state, Gates& gates,
+               const WriteBatches& batches, const EventHistory& history, Executor& executor)
+      : consensus_(consensus),
+        state_(state),
+        gates_(gates),
+        batches_(batches),
+        history_(history),
+        executor_(executor) {}
+
+  // Fences the connection's previous link.
+  void attach(LinkId id, AttachedLink& link);
+  // Call this before `link` is destroyed.
+  void detach(LinkId id, const AttachedLink& link);
+  void fence(LinkId id);
+
+  // The connection's subscriptions have stopped or started to count on this leader.
+  void subscriber_left(LinkId id) { cutoffs_[id] = 0; }
+  void subscriber_arrived(LinkId id) { cutoffs_.erase(id); }
+  // Extends the grace period, because more subscribers may be on their way.
+  void subscriber_resumed();
+  // The proxy has no more subscribers to resume. Requires Executor::is_ready_leader().
+  void proxy_arrived(uint64_t key);
+
+  // True if subscriber counts must not be revealed now. Otherwise they may be revealed once the
+  // writes so far are committed.
+  bool hides_counts() const;
+  // Logs the cutoffs that are due, if writes are possible.
+  void log_cutoffs();
+  bool lacks_disk_space() const;
+
+  void begin_leading();
+  // Call this after the commits of each turn. `urgent`: the leader is about to change.
+  void refresh_checkpoints(bool urgent);
+  // On the monotonic clock.
+  raft::MonotonicUs next_deadline() const;
+
+ private:
+  std::optional<Gate> release() override;
+  void roll_back() override;
+  void begin_grace_period();
+  bool in_grace_period() const;
+  bool has_unlogged_cutoffs() const;
+  uint64_t grace_us() const;
+
+  const Consensus& consensus_;
+  const StateMachine& state_;
+  Gates& gates_;
+  const WriteBatches& batches_;
+  const EventHistory& history_;
+  Executor& executor_;
+  std::map<LinkId, AttachedLink*> links_;
+  // The uncommitted cutoffs with their batches; 0: not logged yet. LinkId{} stands for all
+  // subscribers of earlier terms.
+  std::map<LinkId, BatchNumber> cutoffs_;
+  std::set<uint64_t> awaited_proxies_;
+  std::optional<raft::MonotonicUs> ready_since_us_;  // in this term
+  raft::MonotonicUs grace_until_us_ = 0;
+  raft::MonotonicUs refresh_at_us_ = 0;
+  raft::Index refreshed_index_ = 0;
+  uint64_t refreshed_turnover_ = 0;
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,158 @@
+#include "server/replica/observers/event_history.h"
+
+#include <algorithm>
+#include <iterator>
+#include <vector>
+
+namespace raftkv::server {
+
+namespace {
+
+constexpr size_t kHistoryEntriesMax = size_t{32} << 10;
+constexpr size_t kHistoryMessageBytesMin = size_t{1} << 20;
+constexpr size_t kUnloggedBytesMax = size_t{1} << 20;
+constexpr size_t kHistoryOverheadBytes = 96;  // for each message or channel
+
+size_t bytes_in_history(const EventHistory::Message& message) {
+  const auto* published = std::get_if<Publication>(&message);
+  return kHistoryOverheadBytes +
+         (published != nullptr ? published->channel.size() + published->message.size() : 0);
+}
+
+}  // namespace
+
+EventHistory::EventHistory(const StateMachine& state, const Gates& gates, size_t maxmemory)
+    : state_(state),
+      gates_(gates),
+      message_bytes_max_(
+          maxmemory == 0 ? kMessageBytesMax
+                         : std::clamp(maxmemory / 16, kHistoryMessageBytesMin, kMessageBytesMax)) {}
+
+// --- recording -----------------------------------------------------------------------------------
+
+EventHistory::BatchEnd& EventHistory::extend_batch() {
+  const BatchNumber batch = gates_.push_gate().batch;
+  if (uncommitted_.empty() || uncommitted_.back().batch < batch) uncommitted_.push_back({batch});
+  uncommitted_.back().counts = total_;
+  return uncommitted_.back();
+}
+
+void EventHistory::add_message(Message message) {
+  const size_t bytes = bytes_in_history(messages_.emplace_back(std::move(message)));
+  message_bytes_ += bytes;
+  total_message_bytes_ += bytes;
+  for (; message_bytes_ > message_bytes_max_; messages_.pop_front())
+    message_bytes_ -= bytes_in_history(messages_.front());
+  ++total_.messages;
+  extend_batch();
+}
+
+void EventHistory::add_change(size_t key_hash) {
+  if (changes_.size() == kChangesMax) changes_.pop_front();
+  changes_.push_back(key_hash);
+  ++total_.changes;
+  extend_batch();
+}
+
+void EventHistory::add_swap_of_databases() {
+  extend_batch().swaps = true;
+}
+
+void EventHistory::add_unlogged(const Publication& publication) {
+  if (unlogged_.insert_or_assign({publication.to_shard, publication.channel}, applied_).second)
+    unlogged_bytes_ += kHistoryOverheadBytes + publication.channel.size();
+  if (unlogged_bytes_ > kUnloggedBytesMax) add_unlogged_of_unknown_channel();
+}
+
+void EventHistory::add_unlogged_of_unknown_channel() {
+  unlogged_.clear();
+  unlogged_bytes_ = 0;
+  unlogged_known_from_ = applied_ + 1;
+}
+
+void EventHistory::entry_applied(raft::Index index) {
+  applied_ = index;
+  for (; !uncommitted_.empty() && gates_.is_open({.batch = uncommitted_.front().batch});
+       uncommitted_.pop_front()) {
+    if (entries_.size() == kHistoryEntriesMax) entries_.pop_front();
+    entries_.push_back({index, uncommitted_.front().counts});
+    if (uncommitted_.front().swaps) last_swap_ = index;
+  }
+  const bool uses_memory = entries_.size() > 1 || !unlogged_.empty();
+  if (uses_memory && !active() && uncommitted_.empty()) restart_after(index);
+}
+
+void EventHistory::roll_back() {
+  const Counts committed = entries_.back().counts;
+  for (; total_.messages > committed.messages && !messages_.empty(); --total_.messages) {
+    message_bytes_ -= bytes_in_history(messages_.back());
+    messages_.pop_back();
+  }
+  changes_.resize(changes_.size() - std::min(changes_.size(), total_.changes - committed.changes));
+  total_ = committed;
+  uncommitted_.clear();
+}
+
+void EventHistory::restart_after(raft::Index index) {
+  messages_.clear();
+  changes_.clear();
+  uncommitted_.clear();
+  unlogged_.clear();
+  message_bytes_ = unlogged_bytes_ = 0;
+  entries_.assign(1, {index, total_});
+  applied_ = index;
+}
+
+// --- reading -------------------------------------------------------------------------------------
+
+EventPosition EventHistory::position(BatchNumber batch) const {
+  const auto later = std::ranges::upper_bound(uncommitted_, batch, {}, &BatchEnd::batch);
+  const Counts& committed = entries_.back().counts;
+  const Counts& end = later == uncommitted_.begin() ? committed : std::prev(later)->counts;
+  return {applied_, end.messages - committed.messages, end.changes - committed.changes};
+}
+
+uint64_t EventHistory::turnover() const {
+  return total_message_bytes_ / (message_bytes_max_ / 8) + total_.changes / (kChangesMax / 8) +
+         applied_ / (kHistoryEntriesMax / 8);
+}
+
+std::optional<EventHistory::Counts> EventHistory::count_since(const EventPosition& position) const {
+  const auto later = std::ranges::upper_bound(entries_, position.index, {}, &EntryEnd::index);
+  if (later == entries_.begin() || position.index > applied_) return std::nullopt;
+  const uint64_t messages = total_.messages - std::prev(later)->counts.messages;
+  const uint64_t changes = total_.changes - std::prev(later)->counts.changes;
+  if (position.messages > messages || position.changes > changes) return std::nullopt;
+  return Counts{messages - position.messages, changes - position.changes};
+}
+
+bool EventHistory::may_have_changed(const EventPosition& since,
+                                    std::span<const DatabaseKeyView> keys) const {
+  const std::optional<Counts> count = count_since(since);
+  if (!count || count->changes > changes_.size()) return true;
+  if (since.index < last_swap_ || std::ranges::any_of(uncommitted_, &BatchEnd::swaps)) return true;
+  std::vector<size_t> hashes(keys.size());
+  std::ranges::transform(keys, hashes.begin(), DatabaseKeyHash());
+  std::ranges::sort(hashes);
+  return std::any_of(changes_.end() - static_cast<ptrdiff_t>(count->changes), changes_.end(),
+                     [&hashes](size_t hash) { return std::ranges::binary_search(hashes, hash); });
+}
+
+bool EventHistory::visit_messages(const EventPosition& since,
+                                  const std::function<bool(const Message&)>& visit) const {
+  const std::optional<Counts> count = count_since(since);
+  if (!count || count->messages > messages_.size()) return false;
+  return std::all_of(messages_.end() - static_cast<ptrdiff_t>(count->messages), messages_.end(),
+                     visit);
+}
+
+bool EventHistory::visit_unlogged(const EventPosition& since,
+                                  const std::function<bool(const Publication&)>& visit) const {
+  if (since.index < unlogged_known_from_) return false;
+  return std::ranges::all_of(unlogged_, [&](const auto& entry) {
+    const auto& [channel, index] = entry;
+    return index < since.index || visit({channel.first, channel.second, ""});
+  });
+}
+
+}  // namespace raftkv::server

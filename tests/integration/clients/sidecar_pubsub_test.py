@@ -1,0 +1,70 @@
+"""Subscriptions and watches behind real sidecar proxies."""
+
+import unittest
+
+from tests.harness.cluster import Cluster, patience, until
+from tests.harness.sidecar import Sidecar
+
+
+def subscribe(test, connection):
+    test.enterContext(connection)
+    test.assertEqual(connection.call("SUBSCRIBE", "c"), [b"subscribe", b"c", 1])
+    return connection
+
+
+class Resumption(unittest.TestCase):
+    def test_proxies_run_through_an_upgrade_and_then_hide_a_crash(self):
+        cluster = self.enterContext(Cluster(3, ["--max_cluster_version=3"]))
+        near, far, unlogged = (self.enterContext(Sidecar(cluster, *flags)) for flags in ((), (), ("--unlogged_pubsub",)))
+        publisher, watcher = self.enterContext(near.connect()), self.enterContext(unlogged.connect())
+        early = subscribe(self, far.connect())
+        cluster.flags.remove("--max_cluster_version=3")
+        for node in (*cluster.followers(), cluster.wait_leader()):
+            node.terminate()
+            node.start()
+            cluster.wait_all()
+        self.assertTrue(early.closed_within(patience(10)))
+
+        subscriber, opted_out = subscribe(self, far.connect()), subscribe(self, unlogged.connect())
+        self.assertEqual(publisher.call("PUBLISH", "c", "old"), 2)
+        until(lambda: "--unlogged_pubsub" in cluster.run_cli("upgrade", "finish").stdout, 30, "the upgrade is announced", pause=0.2)
+        self.assertEqual(publisher.call("PUBLISH", "c", "new"), 2)
+        for connection in (subscriber, opted_out):
+            self.assertEqual([connection.read()[2] for _ in range(2)], [b"old", b"new"])
+        self.assertEqual(watcher.call("WATCH", "k"), "OK")
+
+        cluster.wait_leader().kill()
+        self.assertEqual(publisher.pipeline([("PUBSUB", "NUMSUB", "c"), ("PUBLISH", "c", "last")]), [[b"c", 1], 1])
+        self.assertEqual(subscriber.read()[2], b"last")
+        self.assertTrue(opted_out.closed_within(patience(10)))
+        self.assertEqual(watcher.pipeline([("MULTI",), ("INCR", "k"), ("EXEC",)])[-1], [1])
+
+    def test_a_restarted_node_resumes_subscribers_and_repeats_nothing(self):
+        cluster = self.enterContext(Cluster(1))
+        (node,) = cluster.nodes
+        proxy = self.enterContext(Sidecar(cluster))
+        publisher, subscriber = self.enterContext(proxy.connect()), subscribe(self, proxy.connect())
+        self.assertEqual(node.call("SAVE"), "OK")
+        self.assertEqual(publisher.call("PUBLISH", "c", "before"), 1)
+        self.assertEqual(subscriber.read()[2], b"before")
+        node.kill()
+        node.start()
+        self.assertEqual(publisher.call("PUBLISH", "c", "after"), 1)
+        self.assertEqual(subscriber.read()[2], b"after")
+
+    def test_a_follower_delivers_only_what_was_published_since_its_start(self):
+        cluster = self.enterContext(Cluster(3))
+        publisher = self.enterContext(self.enterContext(Sidecar(cluster)).connect())
+        leader, follower = cluster.wait_leader(), cluster.followers()[0]
+        subscriber = subscribe(self, follower.connect())
+        publisher.call("PUBLISH", "c", "before")
+        self.assertEqual(subscriber.read()[2], b"before")
+        follower.kill()
+        leader.pause()  # so that the follower replays the message only after the next subscription
+        follower.start()
+        until(follower.answers, 20, "the follower has restarted")
+        subscriber = subscribe(self, follower.connect())
+        leader.resume()
+        cluster.wait_caught_up(follower)
+        publisher.call("PUBLISH", "c", "after")
+        self.assertEqual(subscriber.read()[2], b"after")

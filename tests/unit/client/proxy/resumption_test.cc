@@ -1,0 +1,300 @@
+// Subscriptions and watches across links.
+#include <gmock/gmock.h>
+
+#include <algorithm>
+#include <deque>
+#include <memory>
+#include <string>
+
+#include "tests/unit/client/proxy/sidecar_fixture.h"
+
+namespace raftkv::test {
+namespace {
+
+using testing::EndsWith;
+using testing::HasSubstr;
+using testing::Not;
+using testing::StartsWith;
+
+class Resumption : public Sidecar {
+ protected:
+  explicit Resumption(const server::ReplicaOptions& options = {}) : Sidecar(options) {}
+
+  // Sends the commands on a new link of another connection, and returns its frames.
+  std::string publish(const std::string& commands,
+                      uint64_t features = sidecar::kResumesSubscriptions) {
+    publisher = open_server_session();
+    publisher->receive(
+        fmt::format("RAFT.PROXY ATTACH {} 0 {} {} 0\nSTART 0 0 0 {}\nSEND {} 0 0 {}\n{}\n",
+                    context.secret, context.route.term, 1'000'000 + links, features,
+                    context.route.session, std::ranges::count(commands, '\n') + 1, commands));
+    return publisher_output();
+  }
+  std::string publisher_output() {
+    for (node.settle(); publisher->can_resume(); node.settle()) publisher->receive();
+    return publisher->take_output();
+  }
+  static std::string message(std::string_view text) {
+    return sidecar::request_of("message", "c", text);
+  }
+  void fail_over() {
+    cut();
+    change_leader();
+  }
+  bool is_disconnected() { return call().empty() && connection->finished(); }
+  bool commits() { return call("MULTI\nSET result 1\nEXEC").ends_with("*1\r\n+OK\r\n"); }
+
+  std::unique_ptr<ByteSession> publisher;
+};
+
+TEST_F(Resumption, MessagesOfEveryKindArriveOnceWhereverTheLinkIsCut) {
+  client.call("CONFIG SET notify-keyspace-events E$");
+  const auto run = [this](std::deque<size_t> at) {
+    reconnect();
+    call("SUBSCRIBE c\nPSUBSCRIBE *\nSSUBSCRIBE s");
+    publish(
+        "PUBLISH c 1\nMULTI\nSET k v\nSPUBLISH s 2\nEXEC\nEVAL \"redis.call('PUBLISH','c',3)\" 0");
+    cuts = std::move(at);
+    return call();
+  };
+  const std::string expected = run({});
+  ASSERT_THAT(expected, testing::AllOf(StartsWith(message("1")), HasSubstr("smessage"),
+                                       HasSubstr("__:set"), HasSubstr(message("3"))));
+  cuts_change_leader = true;
+  for (size_t at = 1; cuts.empty(); ++at) ASSERT_EQ(run({at}), expected) << at;
+}
+
+TEST_F(Resumption, AMessageThatTheNextLeaderCommitsArrivesOnce) {
+  subscribe(other);
+  call("SUBSCRIBE c");
+  hold_commits();
+  publish("PUBLISH c 1");
+  EXPECT_EQ(call(), "");
+  fail_over();
+  EXPECT_EQ(call(), message("1"));
+  EXPECT_THAT(other.call("PING"),
+              StartsWith(sidecar::request_of("pmessage", "*", "c", "1") + "*2"));
+  fail_over();
+  EXPECT_EQ(call(), "");
+  EXPECT_FALSE(connection->finished());
+}
+
+TEST_F(Resumption, ASubscriberSurvivesStalledCommits) {
+  call("SUBSCRIBE c");
+  hold_commits();
+  publish("PUBLISH c 1\nSET k v\nGET k");
+  pass_ms(3000);
+  EXPECT_EQ(call(), "");
+  ASSERT_EQ(context.counters.lost_links, 1u);
+  release();
+  EXPECT_EQ(call(), message("1"));
+}
+
+TEST_F(Resumption, AResentPublishIsNotDeliveredAgain) {
+  call("HELLO 3\nSUBSCRIBE c");
+  lose_replies_to("PUBLISH c 1\nUNSUBSCRIBE other\nINCR n");
+  change_leader();
+  EXPECT_THAT(call(), StartsWith(":1\r\n>" + message("1").substr(1) + ">3\r\n$11\r\nunsubscribe"));
+}
+
+TEST_F(Resumption, EndedSubscriptionsStayEnded) {
+  call("SUBSCRIBE a\nRESET\nSUBSCRIBE b c\nPSUBSCRIBE p\nUNSUBSCRIBE b\nPUNSUBSCRIBE");
+  fail_over();
+  call();
+  EXPECT_EQ(client.call("PUBSUB CHANNELS") + client.call("PUBSUB NUMPAT"),
+            "*1\r\n$1\r\nc\r\n:0\r\n");
+}
+
+TEST_F(Resumption, CountsWaitForTheSubscribers) {
+  call("SUBSCRIBE c");
+  for (const char* count : {"PUBSUB NUMSUB c", "PUBLISH c 1", "MULTI\nPUBSUB NUMSUB c\nEXEC",
+                            "EVAL_RO \"return redis.call('PUBSUB','NUMSUB','c')\" 0"}) {
+    fail_over();
+    old_links.clear();
+    EXPECT_THAT(publish(count), Not(HasSubstr(":")));
+    call();
+    EXPECT_THAT(publisher_output(), EndsWith(":1\r\n")) << count;
+  }
+}
+
+TEST_F(Resumption, ALeaderWithoutAQuorumRevealsNoCount) {
+  for (const char* count : {"PUBSUB NUMSUB c", "MULTI\nPUBSUB NUMSUB c\nEXEC"}) {
+    hold_commits_and_rounds();
+    EXPECT_THAT(publish(count), Not(HasSubstr(":0")));
+    release();
+    EXPECT_THAT(publisher_output(), EndsWith(":0\r\n"));
+  }
+}
+
+TEST_F(Resumption, ASubscriberThatWasMissingFromACountIsDisconnectedByLaterLeadersToo) {
+  for (const bool misses_a_term : {false, true}) {
+    reconnect();
+    call("SUBSCRIBE c");
+    misses_a_term ? fail_over() : cut();
+    old_links.clear();
+    pass_ms(3000);
+    EXPECT_THAT(client.call("PUBSUB NUMSUB c"), EndsWith(":0\r\n"));
+    change_leader();
+    EXPECT_TRUE(is_disconnected()) << misses_a_term;
+  }
+}
+
+TEST_F(Resumption, OnlyTheSubscribersOfUnloggedMessagesAreDisconnected) {
+  call("SUBSCRIBE c");
+  fail_over();
+  client.call("PUBLISH unrelated 1");
+  EXPECT_FALSE(is_disconnected());
+  fail_over();
+  client.call("PUBLISH c missed");
+  EXPECT_TRUE(is_disconnected());
+
+  reconnect();
+  call("SUBSCRIBE c");
+  publish("PUBLISH c received", 0);
+  client.call("INCR n");
+  publish("PUBLISH c logged");
+  EXPECT_EQ(call(), message("received") + message("logged"));
+  fail_over();
+  EXPECT_TRUE(is_disconnected());
+}
+
+TEST_F(Resumption, OnlyASubscriberThatHasFallenOutOfTheHistoryIsDisconnected) {
+  call("SUBSCRIBE c");
+  for (const bool reads : {true, false}) {
+    const std::string script = "EVAL \"redis.call('PUBLISH','other',string.rep('x',2^20))\" 0";
+    for (size_t i = 0; i <= server::EventHistory::kMessageBytesMax >> 20; ++i) publish(script);
+    if (reads) call();
+    fail_over();
+    EXPECT_EQ(is_disconnected(), !reads);
+  }
+}
+
+TEST_F(Resumption, ASubscriberIsDisconnectedIfItsStateCannotBeRestored) {
+  client.call("ACL SETUSER u on >p &* +@all");
+  for (const char* state :
+       {"AUTH u p\nSUBSCRIBE c", "MULTI\nSUBSCRIBE c\nEXEC", "SUBSCRIBE __redis__:invalidate"}) {
+    reconnect();
+    call(state);
+    fail_over();
+    client.call("ACL SETUSER u resetchannels");
+    EXPECT_TRUE(is_disconnected()) << state;
+  }
+}
+
+TEST_F(Resumption, ASubscriberEndsWithItsSessionItsClusterOrItsTimeout) {
+  call("SUBSCRIBE c");
+  fail_over();
+  client.call(fmt::format("RAFT.SESSION CLOSE {}", context.route.session));
+  bind_session();
+  EXPECT_TRUE(is_disconnected());
+
+  reconnect();
+  call("SUBSCRIBE c");
+  fail_over();
+  ++context.route.cluster;
+  EXPECT_TRUE(is_disconnected());
+
+  reconnect();
+  call("SUBSCRIBE c");
+  cut();
+  context.route.reachable = false;
+  for (uint64_t ms = 0; ms < kTimeoutMs; ms += 100) ASSERT_FALSE(is_disconnected());
+  EXPECT_TRUE(is_disconnected());
+}
+
+TEST_F(Resumption, TheOptOutLogsNothingAndKeepsWatches) {
+  context.logs_messages = false;
+  const raft::Index before = last_index();
+  EXPECT_EQ(call("PUBLISH c 1\nWATCH k"), ":0\r\n+OK\r\n");
+  EXPECT_EQ(last_index(), before);
+  fail_over();
+  EXPECT_TRUE(commits());
+  call("SUBSCRIBE c");
+  fail_over();
+  EXPECT_TRUE(is_disconnected());
+}
+
+TEST_F(Resumption, PublishingNeedsDiskSpaceButNoWriteAccess) {
+  client.call("ACL SETUSER u on >p &c +publish +multi +exec");
+  EXPECT_EQ(call("AUTH u p\nPUBLISH c 1"), "+OK\r\n:0\r\n");
+  node.fill_disk(true);
+  EXPECT_THAT(call("PUBLISH c 1"), StartsWith("-MISCONF"));
+  EXPECT_THAT(call("MULTI\nPUBLISH c 1\nEXEC"), HasSubstr("MISCONF"));
+}
+
+TEST_F(Resumption, AWatchSurvivesWritesBeforeItAndToOtherKeys) {
+  call("SELECT 1\nSET k 1\nWATCH k absent\nSELECT 0\nWATCH third");
+  for (int i = 0; i < 2; ++i) {
+    client.call("INCR k");
+    fail_over();
+    call();
+  }
+  EXPECT_TRUE(commits());
+}
+
+TEST_F(Resumption, EveryChangeOfAWatchedKeyAbortsTheTransaction) {
+  enum When : uint8_t { kReported, kUnreported, kInFlight, kBetweenLinks, kAfterwards };
+  for (const char* change : {"SET k 2\nSET k 1", "DEL k", "FLUSHALL", "SET absent 1\nDEL absent",
+                             "SET absent 1\nFLUSHALL", "SWAPDB 0 1\nSWAPDB 0 1",
+                             "EVAL \"redis.call('INCR','k')\" 0", "PEXPIRE k 1"}) {
+    for (const When when : {kReported, kUnreported, kInFlight, kBetweenLinks, kAfterwards}) {
+      call("SET k 1\nWATCH k absent");
+      if (when == kInFlight) hold_commits();
+      if (when <= kInFlight) direct_replies(change);
+      if (when == kReported) {
+        pass_ms(1100);
+        call();
+      }
+      fail_over();
+      if (when == kAfterwards) call();
+      if (when >= kBetweenLinks) direct_replies(change);
+      EXPECT_FALSE(commits()) << change << ", " << int{when};
+    }
+  }
+}
+
+TEST_F(Resumption, AWatchedKeyThatExpiresBetweenLinksAbortsTheTransaction) {
+  call("SET k 1 PX 60000\nWATCH k");
+  node.pass_ms(60'000);
+  fail_over();
+  EXPECT_FALSE(commits());
+}
+
+TEST_F(Resumption, AChangeThatHasLeftTheHistoryAbortsTheTransaction) {
+  call("WATCH k");
+  client.call("SET k 1");
+  std::string writes = "MSET";
+  for (int i = 0; i < 1024; ++i) writes += " a 1";
+  for (size_t i = 0; i < server::EventHistory::kChangesMax / 1024; ++i) client.call(writes);
+  fail_over();
+  EXPECT_FALSE(commits());
+}
+
+class ResumptionInACache : public Resumption {
+ protected:
+  ResumptionInACache() : Resumption(options()) {}
+  static server::ReplicaOptions options() {
+    server::ReplicaOptions small;
+    small.maxmemory = 1 << 20;
+    return small;
+  }
+  void fill() {
+    for (int i = 0; i < 200; ++i) client.call(fmt::format("SETRANGE filler{} 10000 x", i));
+  }
+};
+
+TEST_F(ResumptionInACache, PublishingWorksAtMaxmemory) {
+  fill();
+  EXPECT_THAT(call("SET k v\nPUBLISH c 1"), testing::MatchesRegex("-OOM .*\n:0\r\n"));
+}
+
+TEST_F(ResumptionInACache, AnEvictionAbortsTheTransaction) {
+  client.call("CONFIG SET maxmemory-policy volatile-lru");
+  call("SET k 1 EX 1000\nWATCH k");
+  fail_over();
+  fill();
+  EXPECT_THAT(call("MULTI\nGET k\nEXEC"), EndsWith("*-1\r\n"));
+}
+
+}  // namespace
+}  // namespace raftkv::test
