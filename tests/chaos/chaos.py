@@ -109,8 +109,8 @@ class Run:
             try:
                 kinds = self.available(arena)
                 with self.archived(cluster) if options.backup else contextlib.nullcontext():
-                    with sidecars.running(self, cluster) if options.sidecar else contextlib.nullcontext() as proxies:
-                        self.run_load(arena, kinds, proxies)
+                    with sidecars.running(self, cluster) if options.sidecar else contextlib.nullcontext((None, None)) as (proxies, subscribers):
+                        self.run_load(arena, kinds, proxies, subscribers)
             except Exception as error:
                 self.ended_early(error)
             finally:
@@ -158,7 +158,7 @@ class Run:
                 self.say(f"no fault '{name}': {reason}")
         return kinds
 
-    def run_load(self, arena, kinds, proxies):
+    def run_load(self, arena, kinds, proxies, subscribers):
         options = self.options
         seconds = math.ceil(options.minutes * 60)
         steps = schedule.draw(options.seed, max(1.0, seconds - WARM_UP_S - LAST_S), kinds) if kinds else []
@@ -167,7 +167,15 @@ class Run:
         self.witness.start(arena.cluster)
         load = Load(arena.cluster, os.path.join(self.folder, "histories"), options.seed, seconds, options.eviction, sidecars=proxies)
         begin_ns, end = time.monotonic_ns(), time.monotonic() + seconds
-        upgrade = options.upgrade_from and Upgrade(lambda: [arena], self.log_fault, lambda: self.witness.start(arena.cluster))
+
+        def after_upgrade():
+            self.witness.start(arena.cluster)
+            if subscribers:
+                subscribers.start()
+
+        upgrade = options.upgrade_from and Upgrade(lambda: [arena], self.log_fault, after_upgrade)
+        if subscribers and not upgrade:
+            subscribers.start()
         try:
             time.sleep(WARM_UP_S)
             for step in steps:
@@ -180,6 +188,8 @@ class Run:
                 upgrade.advance(1)
             time.sleep(max(0.0, end - time.monotonic()))
             load.finish(30 * TIME_FACTOR)
+            if subscribers:
+                subscribers.finish()
         finally:
             load.kill()
             self.operations = load.operations()
@@ -348,7 +358,7 @@ def parse(arguments):
     for name in ("netns", "one_address", "eviction"):
         if options.shards and getattr(options, name):
             parser.error(f"--shards does not work with --{name}")
-    for name in ("shards", "one_address", "eviction", "upgrade_from"):
+    for name in ("shards", "one_address", "eviction"):
         if options.sidecar and getattr(options, name):
             parser.error(f"--sidecar does not work with --{name}")
     if options.secure and options.netns:

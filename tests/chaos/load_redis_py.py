@@ -32,6 +32,7 @@ DONE, NOT_DONE, UNKNOWN = True, False, "unknown"
 # These errors say that the command has had no effect, and will have none.
 DEFINITE = (BusyLoadingError, ClusterDownError, MasterDownError, MovedError, ReadOnlyError, TryAgainError)
 TIMEOUT_S = 1.0
+SIDECAR_TIMEOUT_S = 150.0  # longer than that of the proxies
 ACCOUNTS = 5
 OPENING_BALANCE = 100
 LOCK_MS = 600
@@ -238,7 +239,7 @@ class Tracking:
         try:
             if self.connection is None:
                 self.cache.clear()
-                self.connection = login.connect(self.leader or random.choice(self.addresses), None if self.sidecar else TIMEOUT_S)
+                self.connection = login.connect(self.leader or random.choice(self.addresses), SIDECAR_TIMEOUT_S if self.sidecar else TIMEOUT_S)
                 self.connection.call("HELLO", 3)
                 self.ask("CLIENT", "TRACKING", "ON")
             self.ask("GET", f"{{{key}}} never written")  # in the same slot

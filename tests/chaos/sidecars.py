@@ -5,6 +5,7 @@ import os
 from pathlib import Path
 
 from tests.chaos.clients import FOLLOWING_CLIENTS
+from tests.chaos.subscribers import Subscribers
 from tests.harness.sidecar import Sidecar
 
 PROXIES = 2
@@ -16,16 +17,21 @@ NOT_HIDDEN = ("unknown_outcomes", "refused_commands", "unresumable_connections",
 
 @contextlib.contextmanager
 def running(run, cluster):
-    """Yields the addresses of the proxies. Afterwards checks their metrics, and saves their logs."""
+    """Yields the addresses of the proxies, and the Subscribers. Afterwards checks their metrics, and saves their logs."""
     proxies = [Sidecar(cluster, "--outcome_timeout_ms", OUTCOME_TIMEOUT_MS) for _ in range(PROXIES)]
     with contextlib.ExitStack() as stack:
         for proxy in proxies:
             proxy.environment = os.environ  # with --secure: the user of the load, not the administrator
             stack.enter_context(proxy)
             stack.callback(lambda proxy=proxy: Path(run.folder, f"sidecar-{proxy.port}.log").write_text(proxy.output()))
-        yield ["%s:%d" % proxy.address for proxy in proxies]
+        subscribers = Subscribers(proxies, OUTCOME_TIMEOUT_MS / 1000)
+        stack.callback(subscribers.stopping.set)
+        yield ["%s:%d" % proxy.address for proxy in proxies], subscribers
         totals = {name: sum(proxy.metric(f"{name}_total") for proxy in proxies) for name in HIDDEN + NOT_HIDDEN}
-    run.say(f"the sidecar proxies: {totals}")
+    run.say(f"the sidecar proxies: {totals}; their subscriber and watcher: {subscribers.counts}")
+    totals["unresumable_connections"] -= subscribers.counts["disconnects"]
+    if not subscribers.counts["messages"]:
+        run.fail("nothing was measured", "the subscriber got no message")
     for name in filter(totals.get, NOT_HIDDEN):
         run.fail("not hidden", f"the proxies report {name}_total {totals[name]}")
 
