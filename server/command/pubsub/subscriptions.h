@@ -1,6 +1,6 @@
 // Pub/Sub on this node: the subscriptions of its clients, and the delivery of messages.
 //
-// A message is delivered at most once, as in Redis: it does not enter the log, and a client that is
+// A message is delivered at most once, as in Redis: a client that is
 // not connected misses it. Main thread only.
 #pragma once
 

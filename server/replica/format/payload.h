@@ -46,7 +46,9 @@ struct LoggedMessage {
 // Forbids subscribers of sidecar proxies to resume from an earlier position.
 struct SubscriberCutoff {
   uint64_t term = 0;
-  uint64_t proxy = 0;  // its key; 0: all subscribers that have not had a link in this term
+  // The proxy's key. If it is 0, connection 0 stands for the subscribers that have not had a link
+  // in this term, and connection 1 for all subscribers.
+  uint64_t proxy = 0;
   uint64_t connection = 0;
 };
 
