@@ -22,7 +22,7 @@ constexpr size_t kWindowBytesMax = kImportSlackBytes / 4;
 constexpr size_t kAlwaysStoredReplyBytes = 256;
 // The limit for larger replies to reads in one receipt. Storing them saves a round trip, but every
 // node writes them to its disk.
-constexpr size_t kStoredReadBytesMax = 4096;
+constexpr size_t kStoredReadBytesMax = 1024;
 
 constexpr std::string_view kReplyNotStored =
     "-UNKNOWN the command was executed, but its reply was lost in a failover because it was too "

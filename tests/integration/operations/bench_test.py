@@ -80,7 +80,7 @@ class Bench(unittest.TestCase):
 
     def test_the_sidecar_proxy_is_measured(self):
         table = self.bench("sidecar", "--loads", "^SET c50$", "--rounds", 1, "--seconds", 0.02, "--keys", 1000, "--kills", 1, "--dir", self.folder)
-        for row in ("kill -9, ms", "idle connections, MB", "SET c50"):
+        for row in ("kill -9, ms", "idle connections, MB", "through the sidecar", "SET c50"):
             self.assertRegex(table, rf"{row} \| [1-9]")
 
     def test_a_wrong_server_flag_is_reported_without_a_traceback(self):
