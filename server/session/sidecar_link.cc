@@ -20,9 +20,6 @@ namespace {
 // Receipts may exceed --max_entry_bytes by twice this, which is less than an import may.
 constexpr size_t kWindowBytesMax = kImportSlackBytes / 4;
 constexpr size_t kAlwaysStoredReplyBytes = 256;
-// The limit for larger replies to reads in one receipt. Storing them saves a round trip, but every
-// node writes them to its disk.
-constexpr size_t kStoredReadBytesMax = 1024;
 
 constexpr std::string_view kReplyNotStored =
     "-UNKNOWN the command was executed, but its reply was lost in a failover because it was too "
@@ -229,22 +226,12 @@ std::optional<Execution> SidecarLink::intercept(const Verdict& verdict, Args arg
     context_.multi.add_needs(kNeedsData | kNeedsLoaded | kNeedsDisk);
   const Needs needs = is_exec ? context_.multi.needs() : verdict.needs;
   const bool writes = (needs & kNeedsDisk) != 0 || (is_publish(spec) && logs_messages());
-  if (!writes || may_store_window()) return std::nullopt;
+  if (!writes || acknowledged_ + window_.size() == next_) return std::nullopt;
   // The write cannot simply wait, because the acknowledgement would arrive behind it.
   mode_ = Mode::kIgnoring;
   context_.wait.end();
   context_.replies.add_frames(sidecar::encode_frame(FrameKind::kResend));
   return Execution::kDone;
-}
-
-// True if the next receipt can hold all replies that the proxy may lack.
-bool SidecarLink::may_store_window() const {
-  if (acknowledged_ + window_.size() != next_) return false;
-  size_t bytes = 0;
-  for (const Unacknowledged& reply :
-       std::span(window_).last(next_ - std::max(acknowledged_, stored_end_)))
-    bytes += reply.frames.size() > kAlwaysStoredReplyBytes ? reply.frames.size() : 0;
-  return bytes <= kStoredReadBytesMax;
 }
 
 void SidecarLink::on_blocked(BlockedCommand& command, Gate gate) {

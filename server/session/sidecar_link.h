@@ -53,7 +53,6 @@ class SidecarLink final : private ReplyFramer, private ReceiptWriter, private At
   void acknowledge(uint64_t number);
   std::optional<std::string> frame_reply(const resp::ReplyBuffer& reply, bool silent,
                                          Gate gate) override;
-  bool may_store_window() const;
   void check_replayed(std::string_view reply);
   void write_receipt(Item& item) override;
   std::string reply_for_receipt(Item& item) const;

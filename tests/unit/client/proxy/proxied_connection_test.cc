@@ -61,10 +61,10 @@ TEST_F(Sidecar, AWriteWaitsForAReadThatIsTooLargeToStore) {
   EXPECT_EQ(context.counters.lost_links, 1u);
 }
 
-TEST_F(Sidecar, LargeRepliesToReadsStayOutOfTheLog) {
+TEST_F(Sidecar, AWriteDoesNotWaitForReadsOfOrdinarySize) {
   client.call("SET x " + std::string(2000, 'v'));
   EXPECT_THAT(call("GET x\nGET x\nGET x\nINCR n"), EndsWith(":1\r\n"));
-  EXPECT_LT(table().receipt_bytes(), 200u);
+  EXPECT_EQ(context.counters.resent, 0u);
 }
 
 TEST_F(Sidecar, ACommandThatEndsEachLeaderIsResentOnlyUntilTheTimeout) {
