@@ -79,7 +79,8 @@ Result<Readiness> assess_readiness(ShardAdmin& single) {
   const JoinRisk risk{
       fmt::format(
           "a second shard breaks applications that use this cluster. At least {} made since the "
-          "nodes started would have failed, and there {} {} on the standalone and Sentinel ports",
+          "nodes started would have failed, and there {} {} on the standalone and Sentinel ports "
+          "or from sidecar proxies",
           plural(usage.failing_calls, "call"), usage.plain_clients == 1 ? "is" : "are",
           plural(usage.plain_clients, "client")),
       fmt::format(
