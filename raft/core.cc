@@ -224,6 +224,8 @@ void Core::persisted(const PersistToken& token) {
 }
 
 MonotonicUs Core::disk_stall_deadline() const {
+  // No other node could take over, so stepping down would only fail the waiting clients.
+  if (config().is_sole_voter(self()) && members.current().index <= commit()) return kNever;
   const auto since = disk.busy_since();
   // A write that begins a new log file takes up to three syncs, and must not make a slow disk count
   // as hung. The allowance is negligible for a disk that was fast until it hung.

@@ -92,7 +92,8 @@ void ClockSync::correct(int64_t behind_us, bool confirmed) {
   if (step_us_ == 0 || (step_us > 0) != (step_us_ > 0)) step_since_us_ = consensus_.monotonic_us();
   step_us_ = step_us;
   // A step back cannot wait: until then, a lock with an absolute expiry time would expire early.
-  const uint64_t wait_us = step_us > 0 ? kClockStepWaitUs : 0;
+  // A sole voter has no reports that could be outdated.
+  const uint64_t wait_us = step_us > 0 && !consensus_.is_sole_voter() ? kClockStepWaitUs : 0;
   if (step_us == 0 || consensus_.monotonic_us() < step_since_us_ + wait_us) return;
   // The keys of a slot move arrive with Unix times of the source, which may not have stepped yet.
   if (state_.shard().imports_slots()) return;

@@ -92,6 +92,10 @@ class Consensus {
   raft::Index first_index() const { return status_.first; }
   raft::Index snapshot_index() const { return status_.snapshot_index; }
   const raft::MembershipAt& membership() const { return membership_; }
+  bool is_sole_voter() const {
+    const raft::Membership& members = membership_.membership;
+    return members.voters.size() == 1 && members.voters.front() == id() && !members.joint();
+  }
   bool membership_settled() const { return membership_settled_; }
   raft::MonotonicUs next_deadline() const { return next_deadline_; }
   raft::Status status() const { return status_; }

@@ -230,7 +230,11 @@ std::optional<Flush> WriteBatches::commit_oldest() {
 }
 
 bool WriteBatches::is_stalled(BatchNumber last) const {
-  if (in_flight_ == 0 || batches_.front().number > last) return false;
+  if (in_flight_ == 0) return false;
+  // A sole voter's clients wait for a paused disk. A full or lost disk needs an operator, and such
+  // a node never steps down, so its writes must fail even if no read waits for them.
+  if (consensus_.is_sole_voter() ? !consensus_.ports().disk_full() : batches_.front().number > last)
+    return false;
   const Batch& batch = batches_.front();
   // Measures from the last commit if that is later: the batch may have waited behind a large one.
   return consensus_.monotonic_us() - std::max(batch.proposed_us, committed_us_) >=

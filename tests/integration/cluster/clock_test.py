@@ -5,6 +5,8 @@ import struct
 import time
 import unittest
 
+import pytest
+
 from tests.harness.archiver import offline
 from tests.harness.cluster import BUILD_DIR, ONE_LEADER, SANITIZED, Cluster, Node, until
 
@@ -63,6 +65,14 @@ class WrongClocks(unittest.TestCase):
             cluster.kill_all()
             cluster.start()
             self.assertAlmostEqual(cluster.call("TTL", "lock"), 560, delta=40)
+
+    @pytest.mark.timing
+    def test_a_sole_voter_follows_a_step_forward_at_once(self):
+        with cluster_with_clocks(-DAY_S) as cluster:
+            self.assertEqual(cluster.call("SET", "lock", "me", "EX", 600), "OK")
+            cluster.nodes[0].set_clock(0)
+            until(lambda: "Adjusting the cluster's time by +86" in cluster.nodes[0].log_tail(), 3, "the reset")
+            self.assertAlmostEqual(cluster.call("TTL", "lock"), 590, delta=10)
 
     def test_a_restore_refuses_a_time_that_the_cluster_has_had_twice(self):
         with cluster_with_clocks(0) as cluster:

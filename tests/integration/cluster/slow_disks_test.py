@@ -50,6 +50,20 @@ def serves(cluster):
 
 @pytest.mark.production_timeouts
 class SlowDisks(unittest.TestCase):
+    def test_the_clients_of_a_sole_voter_wait_for_its_disk(self):
+        with faulty_cluster(1, ["--disk_stall_ms=100", "--election_timeout_ms=400"]) as cluster:
+            node = cluster.wait_leader()
+            self.assertEqual(cluster.call("SET", "n", 0), "OK")
+            term = node.raft()["raft_term"]
+            node.delay_syncs(2)
+            with node.connect() as writer, node.connect() as reader:
+                writer.send("INCR", "n")
+                while (seen := reader.call("GET", "n")) == b"0":
+                    pass
+                self.assertEqual([seen, writer.read()], [b"1", 1])
+            node.delay_syncs(0)
+            self.assertEqual(node.raft()["raft_term"], term)
+
     def test_leadership_moves_on_request_and_after_a_crash(self):
         with faulty_cluster() as cluster, repeating(lambda: serves(cluster), 0.02):
             leader, (target, _) = cluster.wait_leader(), cluster.followers()

@@ -271,8 +271,7 @@ TEST_F(InFlight, AReadWaitsForASlowCommit) {
   EXPECT_EQ(reader.take(), "$3\r\nnew\r\n");
 }
 
-// Such a node has no heartbeats that would make turns.
-TEST(InFlightAlone, AStallHasADeadline) {
+TEST(InFlightAlone, AWriteWaitsForAPausedDiskButNotForAFullOne) {
   OneNode node;
   Client client(node);
   node.stop_disk();
@@ -281,9 +280,11 @@ TEST(InFlightAlone, AStallHasADeadline) {
   Client reader(node);
   ASSERT_TRUE(reader.send("GET k"));
   node.settle();
-  const uint64_t wait_us = node.replica().next_deadline() - node.now_monotonic_us();
-  ASSERT_LE(wait_us, 2'100'000u);
-  node.pass_ms(2100);
+  node.pass_ms(10'000);
+  node.settle();
+  EXPECT_EQ(client.take() + reader.take(), "");
+  node.fill_disk(true);
+  node.turn();
   node.settle();
   EXPECT_THAT(client.take(), StartsWith("-UNKNOWN "));
   EXPECT_GT(node.replica().next_deadline(), node.now_monotonic_us());
