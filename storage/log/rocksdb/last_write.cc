@@ -32,7 +32,8 @@ Result<> check_reaches(const std::optional<Position>& found,
   return make_error(
       ErrorCode::kCorruption,
       fmt::format("the write-ahead log (*.log) is truncated, damaged or incomplete: it ends at "
-                  "write number {} (entry {}), but write number {} (entry {}) had been synced",
+                  "write number {} (entry {}), but write number {} (entry {}) had been synced (a "
+                  "copy of a running node's files usually has this defect)",
                   last.write_number, last.extent.last_index, synced->write_number,
                   synced->extent.last_index));
 }

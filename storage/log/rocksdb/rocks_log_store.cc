@@ -45,9 +45,10 @@ namespace raftkv::storage {
 namespace {
 
 constexpr char kReplaceNodeAdvice[] =
-    "; this node's vote and log cannot be trusted. Use 'raftkv-cli members replace' to remove the "
-    "node from the cluster and re-add it with an empty data directory. If no other voter is left, "
-    "try --force_new_cluster to salvage this node's data";
+    "; this node's vote and log cannot be trusted. If it is a single node, or no other voter is "
+    "left, add --force_new_cluster to its command line to see what can be salvaged. Otherwise, use "
+    "'raftkv-cli members replace' to remove the node from the cluster and re-add it with an empty "
+    "data directory";
 
 constexpr char kRestartNodeAdvice[] =
     "; restart this node to recover its log from the other voters, if there are any";
