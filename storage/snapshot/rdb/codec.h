@@ -101,6 +101,17 @@ bool has_field_ttls(const data::ValueRef& value);
 void write_stream_for_valkey(std::string_view key, const data::ValueRef& value,
                              data::TimeMs expiry_ms, RdbEncoder& out);
 
+// These write a value with its key and expiry in a format that Redis 5 and 6 read. A hash must have
+// no field TTLs, and a stream no entries released by XNACK.
+void write_hash_for_redis_6(std::string_view key, const data::ValueRef& value,
+                            data::TimeMs expiry_ms, RdbEncoder& out);
+void write_list_for_redis_6(std::string_view key, const data::ValueRef& value,
+                            data::TimeMs expiry_ms, RdbEncoder& out);
+void write_sorted_set_for_redis_6(std::string_view key, const data::ValueRef& value,
+                                  data::TimeMs expiry_ms, RdbEncoder& out);
+void write_stream_for_redis_6(std::string_view key, const data::ValueRef& value,
+                              data::TimeMs expiry_ms, RdbEncoder& out);
+
 extern const TypeCodec kBloomCodec;
 extern const TypeCodec kHashCodec;
 extern const TypeCodec kJsonCodec;

@@ -55,16 +55,7 @@ uint8_t hash_code(const data::ValueRef& value) {
   return data::view_of<Hash>(value).is_small() ? kHashListpack : kTypeHashPlain;
 }
 
-void encode_hash(const data::ValueRef& value, RdbEncoder& out) {
-  const auto hash = data::view_of<Hash>(value);
-  if (hash.is_small()) {
-    ListpackWriter packed;
-    for (data::Cursor at = hash.first(); at; at.next()) {
-      packed.append(at.key());
-      packed.append(at.value());
-    }
-    return out.string(packed.finish());
-  }
+void encode_hash_fields(const Hash& hash, RdbEncoder& out) {
   const data::TimeMs earliest = hash.earliest_expiry();
   if (earliest != data::kNoExpiry) out.time(earliest);
   out.length(hash.size());
@@ -77,6 +68,17 @@ void encode_hash(const data::ValueRef& value, RdbEncoder& out) {
     out.string(at.value());
     out.pause();
   }
+}
+
+void encode_hash(const data::ValueRef& value, RdbEncoder& out) {
+  const auto hash = data::view_of<Hash>(value);
+  if (!hash.is_small()) return encode_hash_fields(hash, out);
+  ListpackWriter packed;
+  for (data::Cursor at = hash.first(); at; at.next()) {
+    packed.append(at.key());
+    packed.append(at.value());
+  }
+  out.string(packed.finish());
 }
 
 struct DecodedField {
@@ -287,6 +289,12 @@ void encode_hash_for_valkey(const data::ValueRef& value, RdbEncoder& out) {
     const data::TimeMs expiry = hash.expiry(at.key());
     expiry == data::kNoExpiry ? out.little_endian(UINT64_MAX, 8) : out.time(expiry);
   }
+}
+
+void write_hash_for_redis_6(std::string_view key, const data::ValueRef& value,
+                            data::TimeMs expiry_ms, RdbEncoder& out) {
+  out.begin_entry(key, kTypeHashPlain, expiry_ms);
+  encode_hash_fields(data::view_of<Hash>(value), out);
 }
 
 const TypeCodec kHashCodec = {.type = data::Type::kHash,

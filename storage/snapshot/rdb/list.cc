@@ -98,6 +98,17 @@ bool decode_list(ValueInput& input, data::ValueRef& value) {
 
 }  // namespace
 
+void write_list_for_redis_6(std::string_view key, const data::ValueRef& value,
+                            data::TimeMs expiry_ms, RdbEncoder& out) {
+  const auto list = data::view_of<List>(value);
+  out.begin_entry(key, kTypeListPlain, expiry_ms);
+  out.length(list.size());
+  for (data::Cursor at = list.at(0); at; at.next()) {
+    out.string(at.key());
+    out.pause();
+  }
+}
+
 const TypeCodec kListCodec = {.type = data::Type::kList,
                               .codes = kListCodes,
                               .code = list_code,

@@ -261,7 +261,7 @@ bool RdbReader::end() {
     return input_.fail(at, "the required checksum is missing");
   }
   const uint64_t end = input_.offset();
-  if (!input_.at_end() && !skip_padding())
+  if (!options_.is_preamble && !input_.at_end() && !skip_padding())
     return input_.fail(end, "unexpected data after the EOF marker");
   ended_ = true;
   return true;

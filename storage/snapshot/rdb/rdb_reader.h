@@ -28,6 +28,8 @@ struct RdbReaderOptions {
   bool own = false;
   // Data that RaftKV can't hold is not an error, but an item of its own.
   bool report_unsupported = false;
+  // The file is an append-only file, whose commands begin at offset() after Item::kEnd.
+  bool is_preamble = false;
 };
 
 class RdbReader {

@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include <algorithm>
+#include "base/printable_key.h"
 #include "base/wire.h"
 #include "storage/snapshot/format/crc64.h"
 #include "storage/snapshot/rdb/codec.h"
@@ -11,55 +13,106 @@
 namespace raftkv::storage {
 namespace {
 
-void encode_key_for_valkey(const RdbReader& reader, RdbEncoder& out) {
+constexpr unsigned kVersionOfRedis4 = 8;  // the first with binary scores
+
+void encode_key_for_version(const RdbReader& reader, unsigned version, RdbEncoder& out) {
+  using data::Type;
+  const std::string_view key = reader.key();
   const data::ValueRef& value = reader.container();
-  if (reader.type() == data::Type::kString) {
-    out.string_entry(reader.key(), reader.value(), reader.expiry_ms());
-  } else if (reader.type() == data::Type::kStream) {
-    write_stream_for_valkey(reader.key(), value, reader.expiry_ms(), out);
-  } else if (has_field_ttls(value)) {
-    out.begin_entry(reader.key(), kTypeHashOfValkey, reader.expiry_ms());
-    encode_hash_for_valkey(value, out);
-  } else {
-    const TypeCodec& codec = codec_of(value.type());
-    out.begin_entry(reader.key(), codec.code(value), reader.expiry_ms());
-    codec.encode(value, out);
+  const data::TimeMs expiry_ms = reader.expiry_ms();
+  const Type type = reader.type();
+  if (type == Type::kString) return out.string_entry(key, reader.value(), expiry_ms);
+  const bool is_plain_stream = type == Type::kStream && !has_released_entries(value);
+  const bool for_valkey = version >= rdb::kVersionOfValkey;
+  if (version < rdb::kVersionWritten) {
+    if (type == Type::kHash) return write_hash_for_redis_6(key, value, expiry_ms, out);
+    if (type == Type::kList) return write_list_for_redis_6(key, value, expiry_ms, out);
+    if (type == Type::kZset) return write_sorted_set_for_redis_6(key, value, expiry_ms, out);
+    if (is_plain_stream) return write_stream_for_redis_6(key, value, expiry_ms, out);
   }
+  if (is_plain_stream && (for_valkey || version <= rdb::kVersionWithFieldTtls))
+    return write_stream_for_valkey(key, value, expiry_ms, out);
+  if (for_valkey && has_field_ttls(value)) {
+    out.begin_entry(key, kTypeHashOfValkey, expiry_ms);
+    return encode_hash_for_valkey(value, out);
+  }
+  const TypeCodec& codec = codec_of(type);
+  out.begin_entry(key, codec.code(value), expiry_ms);
+  codec.encode(value, out);
 }
+
+// Encodes the items of a snapshot again, for another server.
+class SnapshotRewriter {
+ public:
+  SnapshotRewriter(ByteSource& snapshot, const WritePiece& write)
+      : reader_(snapshot, {.own = true}), write_(write) {}
+
+  Result<> run(unsigned version, bool keeps_own_fields) {
+    Item item = RAFTKV_TRY(reader_.next());
+    const bool needs_newer = version == 0 || reader_.version() > rdb::kVersionWritten;
+    version = std::max(version, needs_newer ? reader_.version() : kVersionOfRedis4);
+    out_.header(version);
+    while (item != Item::kEnd && written_) {
+      const bool is_own_field = item == Item::kAux && reader_.name().starts_with("raftkv");
+      if (keeps_own_fields || !is_own_field) RAFTKV_TRY(encode(item, version));
+      out_.pause();
+      item = RAFTKV_TRY(reader_.next());
+    }
+    out_.end_mark();
+    flush(/*ends=*/true);
+    return written_;
+  }
+
+ private:
+  using Item = RdbReader::Item;
+  static constexpr size_t kBlockBytes = size_t{1} << 20;
+
+  Result<> encode(Item item, unsigned version) {
+    if (item == Item::kAux) out_.aux(reader_.name(), reader_.value());
+    if (item == Item::kLibrary) out_.library(reader_.value());
+    if (item == Item::kResize) {
+      database_ = reader_.database();
+      out_.database(database_, reader_.keys_announced(), reader_.keys_with_expiry_announced());
+    }
+    if (item != Item::kKey) return {};
+    if (version >= rdb::kVersionOfValkey && reader_.type() == data::Type::kStream &&
+        has_released_entries(reader_.container())) {
+      return std::unexpected(
+          "Valkey's format cannot store the entries that XNACK has released in " +
+          printable_key(reader_.key()) + "; claim or acknowledge them");
+    }
+    if (database_ != reader_.database()) out_.database(database_ = reader_.database());
+    encode_key_for_version(reader_, version, out_);
+    return {};
+  }
+
+  void flush(bool ends) {
+    if (!ends && block_.size() < kBlockBytes) return;
+    std::string piece;
+    packer_.pack(std::exchange(block_, {}), piece, [](size_t) {});
+    checksum_ = crc64(checksum_, piece);
+    if (ends) put_fixed(piece, checksum_);
+    if (written_) written_ = write_(piece);
+  }
+
+  RdbReader reader_;
+  const WritePiece& write_;
+  Result<> written_;
+  RdbPacker packer_{/*compress=*/true};
+  RdbBlock block_;
+  RdbEncoder out_{block_, [this] { flush(/*ends=*/false); }};
+  uint64_t checksum_ = 0;
+  uint32_t database_ = 0;
+};
 
 }  // namespace
 
 Result<> rewrite_for_valkey(ByteSource& snapshot, const WritePiece& write) {
-  using Item = RdbReader::Item;
-  constexpr size_t kBlockBytes = size_t{1} << 20;
-  RdbReader reader(snapshot, {.own = true});
-  RdbPacker packer(/*compress=*/true);
-  RdbBlock block;
-  RdbEncoder out(block);
-  uint64_t checksum = 0;
-  uint32_t database = 0;
-  out.header(rdb::kVersionOfValkey);
-  for (;;) {
-    const auto item = RAFTKV_TRY(reader.next());
-    if (item == Item::kAux) out.aux(reader.name(), reader.value());
-    if (item == Item::kLibrary) out.library(reader.value());
-    if (item == Item::kResize) {
-      database = reader.database();
-      out.database(database, reader.keys_announced(), reader.keys_with_expiry_announced());
-    }
-    if (item == Item::kKey) {
-      if (database != reader.database()) out.database(database = reader.database());
-      encode_key_for_valkey(reader, out);
-    }
-    const bool ends = item == Item::kEnd;
-    if (ends) out.end_mark();
-    if (!ends && block.size() < kBlockBytes) continue;
-    std::string piece;
-    packer.pack(std::exchange(block, {}), piece, [](size_t) {});
-    checksum = crc64(checksum, piece);
-    if (ends) put_fixed(piece, checksum);
-    if (auto written = write(piece); !written || ends) return written;
-  }
+  return SnapshotRewriter(snapshot, write).run(rdb::kVersionOfValkey, /*keeps_own_fields=*/true);
+}
+
+Result<> rewrite_as_dump(ByteSource& snapshot, unsigned version, const WritePiece& write) {
+  return SnapshotRewriter(snapshot, write).run(version, /*keeps_own_fields=*/false);
 }
 
 }  // namespace raftkv::storage

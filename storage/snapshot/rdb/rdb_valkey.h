@@ -24,5 +24,9 @@ bool has_unportable_text(const data::ValueRef& stream);
 // Needs the memory of the largest value. The error is that of the reader, or of `write`.
 using WritePiece = std::function<Result<>(std::string_view)>;
 [[nodiscard]] Result<> rewrite_for_valkey(ByteSource& snapshot, const WritePiece& write);
+// Likewise, but the result has only the keys and functions, and is for the server whose own files
+// have the RDB version `version` (0: unknown). Data that this server lacks is written nevertheless.
+[[nodiscard]] Result<> rewrite_as_dump(ByteSource& snapshot, unsigned version,
+                                       const WritePiece& write);
 
 }  // namespace raftkv::storage

@@ -37,16 +37,7 @@ void append_score(double score, ListpackWriter& packed) {
   packed.append(data::score_text(score, text));
 }
 
-void encode_sorted_set(const data::ValueRef& value, RdbEncoder& out) {
-  const auto set = data::view_of<SortedSet>(value);
-  if (set.is_small()) {
-    ListpackWriter packed;
-    for (SortedSet::Iterator at = set.at(0); at; at.next()) {
-      packed.append(at.member());
-      append_score(at.score(), packed);
-    }
-    return out.string(packed.finish());
-  }
+void encode_with_binary_scores(const SortedSet& set, RdbEncoder& out) {
   out.length(set.size());
   for (SortedSet::Iterator at = set.at(set.size() - 1); at; at.previous()) {
     const double score = at.score();
@@ -56,6 +47,17 @@ void encode_sorted_set(const data::ValueRef& value, RdbEncoder& out) {
     out.little_endian(bits, sizeof(bits));
     out.pause();
   }
+}
+
+void encode_sorted_set(const data::ValueRef& value, RdbEncoder& out) {
+  const auto set = data::view_of<SortedSet>(value);
+  if (!set.is_small()) return encode_with_binary_scores(set, out);
+  ListpackWriter packed;
+  for (SortedSet::Iterator at = set.at(0); at; at.next()) {
+    packed.append(at.member());
+    append_score(at.score(), packed);
+  }
+  out.string(packed.finish());
 }
 
 // A length followed by digits, or one of three lengths that stand for a value without digits.
@@ -141,6 +143,12 @@ bool decode_sorted_set(ValueInput& input, data::ValueRef& value) {
 }
 
 }  // namespace
+
+void write_sorted_set_for_redis_6(std::string_view key, const data::ValueRef& value,
+                                  data::TimeMs expiry_ms, RdbEncoder& out) {
+  out.begin_entry(key, kBinaryScores, expiry_ms);
+  encode_with_binary_scores(data::view_of<SortedSet>(value), out);
+}
 
 const TypeCodec kSortedSetCodec = {.type = SortedSet::kType,
                                    .codes = kSortedSetCodes,

@@ -120,7 +120,7 @@ void write_groups(const StreamGroups& groups, uint8_t code, RdbEncoder& out) {
   for (const auto& [name, group] : all) {
     out.string(name);
     write_lengths(group.last_id, out);
-    out.length(static_cast<uint64_t>(group.entries_read));
+    if (code != kTypeStreamV1) out.length(static_cast<uint64_t>(group.entries_read));
     out.length(groups.pending_count(group.number));
     for (auto entry = groups.pending(group.number, {}); entry; entry.next()) {
       const StreamGroups::Delivery delivery = entry.delivery();
@@ -190,6 +190,7 @@ void encode_stream_as(uint8_t code, const data::ValueRef& value, RdbEncoder& out
   const Stream::Head head = stream.head();
   out.length(stream.size());
   write_lengths(head.last_id, out);
+  if (code == kTypeStreamV1) return write_groups(stream.groups(), code, out);
   write_lengths(stream.first_id(), out);
   write_lengths(head.max_deleted_id, out);
   out.length(head.entries_added);
@@ -483,6 +484,12 @@ void write_stream_for_valkey(std::string_view key, const data::ValueRef& value,
 
 bool has_newer_stream_state(const data::ValueRef& value) {
   return value.type() == Stream::kType && stream_code(value) != kTypeStreamWithCounts;
+}
+
+void write_stream_for_redis_6(std::string_view key, const data::ValueRef& value,
+                              data::TimeMs expiry_ms, RdbEncoder& out) {
+  out.begin_entry(key, kTypeStreamV1, expiry_ms);
+  encode_stream_as(kTypeStreamV1, value, out);
 }
 
 const TypeCodec kStreamCodec = {.type = Stream::kType,
