@@ -13,7 +13,10 @@
 #include <string>
 #include <vector>
 
+#include <string_view>
+#include "base/optional_system_calls.h"
 #include "base/settings_text.h"
+#include "resp/redis_version.h"
 #include "server/command/core/command.h"
 #include "server/command/core/version.h"
 #include "server/http/metrics.h"
@@ -34,7 +37,8 @@
 #include "storage/log/identity.h"
 
 DEFINE_bool(check_config, false,
-            "Validates the settings and the secret, password and certificate files, then exits "
+            "Validates the settings and the secret, password and certificate files, and any data "
+            "files of Redis that the node would import, then exits "
             "with status 0 if they are valid, or 78 if not. This does not open any ports or change "
             "any files, so it is safe to run while the node is running.");
 DEFINE_bool(force_new_cluster, false,
@@ -78,7 +82,7 @@ Usage:
   raftkv-server [redis.conf] [--directive value ...]
 
 Specify each setting as a flag, or as a line 'name = value' in FILE. Defaults are shown below.
-The second form accepts the arguments of redis-server, and imports dump.rdb on the first start.
+The second form accepts the arguments of redis-server, and imports its dump or append-only files.
 
 Examples:
   raftkv-server
@@ -107,6 +111,19 @@ bool has_flag_argument(const std::vector<std::string>& arguments, const char* na
   return std::ranges::any_of(arguments, [name](const std::string& argument) {
     return argument == std::string("--") + name || argument == std::string("-") + name;
   });
+}
+
+void print_version() {
+  // Test fixtures and installers take the first number for the version of Redis.
+  const std::string_view name = program_invocation_short_name;
+  if (name == "redis-server" || name == "valkey-server") {
+    std::printf("%s server v=%s ", name == "redis-server" ? "Redis" : "Valkey",
+                raftkv::resp::kRedisVersion);
+  }
+  std::printf("raftkv-server version %s, peer protocol %u, cluster version %u, %s build\n",
+              raftkv::server::kRaftkvVersion,
+              static_cast<unsigned>(raftkv::server::kPeerProtocolVersion),
+              raftkv::data::newest_cluster_version(), raftkv::server::kRaftkvBuild);
 }
 
 // Runs --force_new_cluster, with the addresses from --listen or --cluster if one is given.
@@ -165,14 +182,11 @@ int main(int argc, char** argv) {
     return 0;
   }
   if (has_flag_argument(arguments, "version") || arguments == std::vector<std::string>{"-v"}) {
-    std::printf("raftkv-server version %s, peer protocol %u, cluster version %u, %s build\n",
-                raftkv::server::kRaftkvVersion,
-                static_cast<unsigned>(raftkv::server::kPeerProtocolVersion),
-                raftkv::data::newest_cluster_version(), raftkv::server::kRaftkvBuild);
+    print_version();
     return 0;
   }
   // Logs and snapshots have all values, and the hashes of all passwords.
-  umask(S_IRWXG | S_IRWXO);
+  const mode_t inherited_umask = umask(S_IRWXG | S_IRWXO);
   raftkv::server::lift_soft_fd_limit();
   FLAGS_logtostderr = true;
   auto given = raftkv::server::GivenSettings::read(arguments);
@@ -221,9 +235,14 @@ int main(int argc, char** argv) {
   raftkv::server::install_crash_handler(raftkv::server::flush_log_output);
   auto config = raftkv::server::make_config(*given);
   if (!config) return fail(given->with_location(config.error()), EX_CONFIG);
+  config->redis.umask = inherited_umask;
+  raftkv::avoid_optional_system_calls =
+      (given->redis().used || config->redis.adopts_data) && prctl(PR_GET_SECCOMP) > 0;
+  for (const std::string& name : given->redis().disabled_commands)
+    raftkv::server::CommandTable::disable(name);
   if (FLAGS_force_new_cluster) return make_new_cluster(*config);
   if (FLAGS_set_data_aside) return set_data_aside(*config);
-  raftkv::server::Daemon daemon(given->redis());
+  raftkv::server::Daemon daemon(given->redis(), inherited_umask);
   if (!FLAGS_check_config) {
     const auto detached = daemon.start(raftkv::server::has_restarted());
     if (!detached) return fail(detached.error().text, EX_CONFIG);
@@ -236,7 +255,9 @@ int main(int argc, char** argv) {
   require(server.read_secret_files(), EX_CONFIG);
   require(server.resolve_hosts(), EX_CONFIG);
   if (FLAGS_check_config) {
-    std::puts("The settings are valid. The stored data and the import_rdb file were not checked.");
+    require(server.check_redis_files(), EX_CONFIG);
+    std::puts(
+        "The settings are valid. The node's own data and the import_rdb file were not checked.");
     std::fflush(stdout);
     _exit(0);  // only run() closes the server's event loop
   }
@@ -246,6 +267,5 @@ int main(int argc, char** argv) {
           !started && started.error().code == raftkv::ErrorCode::kDiskFull ? EX_TEMPFAIL : 1);
   require(server.check_settings_for_members(), EX_CONFIG);
   daemon.started();
-  server.run();
-  return 0;
+  return server.run() ? 0 : 1;
 }

@@ -149,6 +149,13 @@ void diagnose_snapshots(const std::string& who, const NodeReport& report, uint64
                    "The receiver cannot catch up until this error is fixed. The transfer is "
                    "retried automatically."});
   }
+  if (!report.dump_problem.empty()) {
+    all.push_back({Severity::kWarning, Rule::kSnapshot, id,
+                   fmt::format("The dump or the append-only files on {} are outdated: {}.", who,
+                               report.dump_problem),
+                   "Fix the cause and run SAVE. Until then, do not back up these files or start "
+                   "Redis from them. The node's own data is not affected."});
+  }
   if (!report.snapshot_error.empty()) {
     all.push_back(
         {Severity::kWarning, Rule::kSnapshot, id,

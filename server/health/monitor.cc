@@ -180,6 +180,7 @@ NodeReport HealthMonitor::build_own_report() {
       .reload_error = process_.reload_error,
       .replica_problem = process_.replica_problem,
       .log_problem = process_.log_problem,
+      .dump_problem = process_.dump_problem,
       .tls_expiring_authority = process_.tls.expiring_authority,
       .tls_missing_host = process_.tls.missing_host,
       .files_lost = process_.files_lost,

@@ -53,6 +53,7 @@ enum NodeReportTag : uint8_t {
   kFitness,
   kLinkFlaps,
   kLogProblem,
+  kDumpProblem,
 };
 
 // Their tags follow kFirstNumberTag, in this order. Add new ones at the end.
@@ -249,6 +250,8 @@ std::string encode_node_report(const NodeReport& report) {
   if (report.link_flaps) put_field(message, kLinkFlaps, uint8_t{1});
   if (!report.log_problem.empty())
     put_field(message, kLogProblem, truncate_report_text(report.log_problem));
+  if (!report.dump_problem.empty())
+    put_field(message, kDumpProblem, truncate_report_text(report.dump_problem));
   uint8_t tag = kFirstNumberTag;
   for (const auto number : kReportNumbers) put_field(message, tag++, report.*number);
   return message;
@@ -305,6 +308,7 @@ std::optional<NodeReport> decode_node_report(std::string_view message) {
   fields->get(kTlsMissingHost, kTextMax, report.tls_missing_host);
   fields->get(kReplicaProblem, kTextMax, report.replica_problem);
   fields->get(kLogProblem, kTextMax, report.log_problem);
+  fields->get(kDumpProblem, kTextMax, report.dump_problem);
   fields->get(kReloadError, kTextMax, report.reload_error);
   fields->get(kDataDir, kTextMax, report.data_dir);
   fields->get(kDiskContents, kTextMax, report.disk_contents);

@@ -15,6 +15,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/optional_system_calls.h"
 #include "server/net/relay.h"
 
 namespace raftkv::server {
@@ -112,7 +113,8 @@ class RelayWorker final : private MailboxCarrier, private Relay::Owner {
     // On a shared core, a thread that wakes up would preempt the main thread in the middle of its
     // turn, and batches would be smaller. A policy that the operator has chosen stays.
     const sched_param no_priority{};
-    if (sched_getscheduler(0) == SCHED_OTHER) sched_setscheduler(0, SCHED_BATCH, &no_priority);
+    if (!avoid_optional_system_calls && sched_getscheduler(0) == SCHED_OTHER)
+      sched_setscheduler(0, SCHED_BATCH, &no_priority);
     uv_run(loop_, UV_RUN_DEFAULT);
     close_outbox(0);
   }

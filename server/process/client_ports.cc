@@ -102,7 +102,11 @@ Result<> ClientPorts::listen_on_all(const std::vector<ListenRequest>& requests) 
 }
 
 void ClientPorts::announce_ready() {
-  if (std::exchange(owes_ready_line_, false)) LOG(INFO) << "Ready to accept connections";
+  if (!std::exchange(owes_ready_line_, false)) return;
+  // Test fixtures wait for this line, also with 'loglevel warning'.
+  const auto level =
+      FLAGS_minloglevel == google::GLOG_INFO ? google::GLOG_INFO : google::GLOG_WARNING;
+  LOG_AT_LEVEL(level) << "Ready to accept connections";
 }
 
 Result<> ClientPorts::bind_sentinel_port(Host& host, const std::string& listen_host) {

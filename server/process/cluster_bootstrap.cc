@@ -52,28 +52,42 @@ ClusterBootstrap::ClusterBootstrap(const Config& config, PeerLoop& peer_loop,
       events_(events),
       process_(process) {}
 
-Result<> ClusterBootstrap::import_dump(const std::function<Result<>()>& check_redis_has_stopped) {
+ImportRdbOptions ClusterBootstrap::import_options() const {
   const std::string staged = staged_dump(config_.data_dir);
-  std::string file = staged.empty() ? config_.import_rdb : staged;
-  if (file.empty()) {
-    file = RAFTKV_TRY(find_redis_dump(config_));
-    // A Redis that is still running writes its final dump later.
-    if (config_.redis.adopts_data) RAFTKV_TRY(check_redis_has_stopped());
+  return {.file = staged.empty() ? config_.import_rdb : staged,
+          .data_dir = config_.data_dir,
+          .node_id = config_.node_id,
+          .flags = {config_.members, config_.shard_id},
+          .databases = config_.replica.databases,
+          .cluster_version = config_.replica.cluster_version_max,
+          .shard = config_.replica.shard,
+          .check_room = check_room_for_new_log};
+}
+
+Result<> ClusterBootstrap::check_redis_files() const {
+  const ImportRdbOptions options = import_options();
+  return config_.redis.keeps_files && options.file.empty() ? check_redis_data(config_, options)
+                                                           : Result<>();
+}
+
+Result<> ClusterBootstrap::import_dump(const std::function<Result<>()>& check_redis_has_stopped) {
+  const ImportRdbOptions options = import_options();
+  std::jthread health_checks;
+  const auto on_import = [&] { health_checks = status_.serve_during_import(); };
+  // A Redis that is still running writes its final dump later.
+  if (config_.redis.adopts_data) RAFTKV_TRY(check_redis_has_stopped());
+  if (!options.file.empty()) {
+    on_import();
+  } else if (config_.redis.keeps_files) {
+    RAFTKV_TRY(adopt_redis_data(config_, options, on_import));
+  } else {
+    explain_native_start(config_);
   }
   RAFTKV_TRY(mark_redis_style(config_));
-  std::jthread health_checks;
-  if (!file.empty()) health_checks = status_.serve_during_import();
-  const ImportRdbOptions options{.file = file,
-                                 .data_dir = config_.data_dir,
-                                 .node_id = config_.node_id,
-                                 .flags = {config_.members, config_.shard_id},
-                                 .databases = config_.replica.databases,
-                                 .cluster_version = config_.replica.cluster_version_max,
-                                 .shard = config_.replica.shard,
-                                 .check_room = check_room_for_new_log};
   const auto report = RAFTKV_TRY(import_rdb(options));
   remove_imported_dump(config_.data_dir);
-  RAFTKV_TRY(record_redis_import(config_));
+  if (config_.redis.keeps_files && !options.file.empty())
+    RAFTKV_TRY(adopt_redis_data(config_, options, [] {}));
   // Another thread loads the snapshot, and would not reuse the memory that the import has freed.
   if (report.keys != 0) release_free_memory();
   if (report.ignored && config_.named() && !report.has_cluster) {
@@ -83,7 +97,7 @@ Result<> ClusterBootstrap::import_dump(const std::function<Result<>()>& check_re
                    fmt::format("--import_rdb={} is ignored, because this node already belongs to a "
                                "cluster. Remove the setting. To restore from this file, all nodes "
                                "must start with empty data directories",
-                               file));
+                               options.file));
   }
   return {};
 }

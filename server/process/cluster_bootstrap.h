@@ -33,6 +33,8 @@ class ClusterBootstrap {
   // Without such a file it imports the data of a Redis that this node replaces, provided that
   // `check_redis_has_stopped` succeeds. The error is one line for the operator.
   Result<> import_dump(const std::function<Result<>()>& check_redis_has_stopped);
+  // Fails if import_dump() would refuse Redis's files. Blocks, and changes nothing.
+  Result<> check_redis_files() const;
   // The digest of --import_rdb on a named node without an id. An error only prevents founding a
   // cluster.
   const Result<std::string>& import_digest() const { return import_digest_; }
@@ -46,6 +48,7 @@ class ClusterBootstrap {
   std::string why_rejected_by_members() const;
 
  private:
+  ImportRdbOptions import_options() const;
   void check_dump_for_founding(const ImportRdbOptions& options);
 
   // Under the consensus lock, in the main thread or in the standby.

@@ -24,12 +24,14 @@ constexpr uint64_t kSlowTransferUs = 4'000'000;
 
 GracefulShutdown::GracefulShutdown(const Config& config, TurnLoop& turns,
                                    const ReplicaSlot& replica, ClientPorts& client_ports,
+                                   std::optional<DumpService>& dumps,
                                    const ServiceManager& service_manager, const Stats& stats,
                                    ProcessStatus& process, std::function<void()> close)
     : config_(config),
       turns_(turns),
       replica_(replica),
       client_ports_(client_ports),
+      dumps_(dumps),
       service_manager_(service_manager),
       stats_(stats),
       process_(process),
@@ -39,6 +41,7 @@ void GracefulShutdown::request(bool may_save) {
   const bool first = !std::exchange(process_.stopping, true);
   may_save_ = may_save && first;
   if (first) service_manager_.stopping();
+  if (first) may_dump_ = may_save;
   if (phase_ <= Phase::kSaving) turns_.request_turn();
 }
 
@@ -89,6 +92,7 @@ void GracefulShutdown::advance() {
   if (phase_ == Phase::kRedirecting) return wait_for_quiet();
   if (phase_ == Phase::kAwaitingSafePoint && client_ports_.at_safe_point()) return drain_clients();
   if (phase_ == Phase::kAwaitingAcks) return wait_for_acks();
+  if (phase_ == Phase::kWritingRedisFiles) return wait_for_redis_files();
   if (phase_ != Phase::kTransferringLeadership) return;
   // Another script may have begun while the transfer was waiting for the clients.
   if (replica_->leadership().transfer_holds_writes())
@@ -130,6 +134,13 @@ void GracefulShutdown::drain_clients() {
 
 void GracefulShutdown::wait_for_acks() {
   if (replica_->pub_sub().awaits_acks() && monotonic_clock_us() < acks_deadline_us_) return;
+  phase_ = Phase::kWritingRedisFiles;
+  if (dumps_) dumps_->begin_shutdown(may_dump_);
+  wait_for_redis_files();
+}
+
+void GracefulShutdown::wait_for_redis_files() {
+  if (dumps_ && !dumps_->shutdown_outcome()) return;
   phase_ = Phase::kClosing;
   close_();
 }

@@ -3,7 +3,7 @@
 // wait for an election. Then commands are answered with MOVED until the clients have gone to the
 // new leader: if a command was never read, its client would not know whether it took effect. Then
 // the remaining clients reach a safe point and get the replies for which they still wait, and the
-// peers get the published messages.
+// peers get the published messages. A node that has replaced Redis then writes Redis's files.
 // Last, the connections to the peers are closed. Main thread, without the consensus lock.
 #pragma once
 
@@ -13,6 +13,7 @@
 
 #include "server/health/process_status.h"
 #include "server/process/client_ports.h"
+#include "server/process/dump_service.h"
 #include "server/process/loop/turn_loop.h"
 #include "server/process/service_manager.h"
 #include "server/replica/replica_views.h"
@@ -32,13 +33,15 @@ class GracefulShutdown {
     kAwaitingSafePoint,
     kDraining,
     kAwaitingAcks,
+    kWritingRedisFiles,
     kClosing
   };
 
   // The references must outlive this object. `close` is called once, when kClosing begins.
   GracefulShutdown(const Config& config, TurnLoop& turns, const ReplicaSlot& replica,
-                   ClientPorts& client_ports, const ServiceManager& service_manager,
-                   const Stats& stats, ProcessStatus& process, std::function<void()> close);
+                   ClientPorts& client_ports, std::optional<DumpService>& dumps,
+                   const ServiceManager& service_manager, const Stats& stats,
+                   ProcessStatus& process, std::function<void()> close);
 
   // The shutdown begins in the next turn. Sets ProcessStatus::stopping.
   // Without `may_save`, and at a second request, no snapshot is waited for.
@@ -56,11 +59,13 @@ class GracefulShutdown {
   void wait_for_quiet();
   void drain_clients();
   void wait_for_acks();
+  void wait_for_redis_files();
 
   const Config& config_;
   TurnLoop& turns_;
   const ReplicaSlot& replica_;
   ClientPorts& client_ports_;
+  std::optional<DumpService>& dumps_;
   const ServiceManager& service_manager_;
   const Stats& stats_;
   ProcessStatus& process_;
@@ -68,6 +73,7 @@ class GracefulShutdown {
 
   Phase phase_ = Phase::kServing;
   bool may_save_ = false;
+  bool may_dump_ = false;  // as the first request has said
   std::optional<SaveWait> save_;
   uint64_t save_deadline_us_ = 0;
   bool transferring_ = false;  // a leadership transfer has begun

@@ -105,7 +105,15 @@ void NodePersistence::start() {
   process_.data_dir = std::filesystem::weakly_canonical(config_.data_dir, ignored);
 }
 
+void NodePersistence::start_dumps(RedisFiles files, bool lacks_default_port) {
+  dumps_.emplace(config_, loop_, turns_, *replica_, storage_, std::move(files), lacks_default_port);
+}
+
 void NodePersistence::tick(uint64_t now_us) {
+  if (dumps_) {
+    dumps_->tick();
+    process_.dump_problem = dumps_->problem();
+  }
   snapshot_reads_->close_idle(now_us);
   log_reads_->forget_idle();
   const FlushArchiveInfo flush = flushes_->largest().value_or(FlushArchiveInfo());

@@ -11,6 +11,7 @@
 #include "base/error.h"
 #include "server/command/core/persistence.h"
 #include "server/health/process_status.h"
+#include "server/process/dump_service.h"
 #include "server/process/loop/turn_loop.h"
 #include "server/process/node_storage.h"
 #include "server/process/persistence/flush_archiver.h"
@@ -33,6 +34,9 @@ class NodePersistence final : public Persistence {
   // disk.
   void tick(uint64_t now_us);
   FlushArchiver& flushes() { return *flushes_; }
+  // Call this before any client is served, on a node that keeps Redis's files current.
+  void start_dumps(RedisFiles files, bool lacks_default_port);
+  std::optional<DumpService>& dumps() { return dumps_; }
 
   DiskStats disk() const override;
   DigestStatus digest_status() const override;
@@ -42,6 +46,7 @@ class NodePersistence final : public Persistence {
     return storage_.snapshots().load_progress();
   }
   bool request_snapshot() override { return replica_->dataset().request_snapshot(); }
+  RedisDump* dump() override { return dumps_ && dumps_->keeps_dump() ? &*dumps_ : nullptr; }
   Result<SnapshotFileInfo> snapshot_file() override;
   Result<std::string> read_snapshot(uint64_t index, uint64_t term, uint64_t offset,
                                     uint64_t count) override;
@@ -75,6 +80,7 @@ class NodePersistence final : public Persistence {
   std::optional<SnapshotReads> snapshot_reads_;
   std::optional<LogReads> log_reads_;
   std::optional<FlushArchiver> flushes_;
+  std::optional<DumpService> dumps_;
   SnapshotSizes snapshot_sizes_;  // at the last sample
   uint64_t full_syncs_ = 0;       // at the last tick
   bool disk_full_reported_ = false;

@@ -32,6 +32,11 @@ Result<> check_room_for_new_log(const std::string& data_dir, uint64_t data_bytes
   RAFTKV_TRY(storage::check_log_is_not_lost(data_dir));
   std::error_code error;
   if (std::filesystem::exists(data_dir + "/log/CURRENT", error)) return {};
+  return check_free_space(data_dir, data_bytes);
+}
+
+Result<> check_free_space(const std::string& data_dir, uint64_t data_bytes) {
+  std::error_code error;
   const uint64_t free = std::filesystem::space(data_dir, error).available;
   const uint64_t needed = storage::free_bytes_for_new_log(log_options_for_machine()) + data_bytes;
   if (error || free >= needed) return {};

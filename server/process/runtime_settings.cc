@@ -11,8 +11,10 @@
 #include <set>
 #include <utility>
 
+#include <filesystem>
 #include "server/auth/user_files.h"
 #include "server/command/core/local_text.h"
+#include "server/process/startup/declared_settings.h"
 #include "server/settings/setting_table.h"
 #include "server/settings/settings_file.h"
 #include "storage/disk/replace_file.h"
@@ -26,6 +28,20 @@ std::string bind_text(const Config& config) {
   for (const ListenRequest& request : config.redis.listeners) hosts.insert(request.host);
   for (const ListenRequest& request : config.redis.default_listeners) hosts.insert(request.host);
   return fmt::format("{}", fmt::join(hosts, " "));
+}
+
+std::string save_points_text(const std::vector<SavePoint>& points) {
+  std::vector<uint64_t> numbers;
+  for (const SavePoint& point : points)
+    numbers.insert(numbers.end(), {point.seconds, point.writes});
+  return fmt::format("{}", fmt::join(numbers, " "));
+}
+
+// Does not access the disk, which may hang.
+std::string absolute_path(const std::string& path) {
+  std::error_code unused;
+  const auto normal = std::filesystem::absolute(path, unused).lexically_normal();
+  return normal.has_filename() ? normal : normal.parent_path();
 }
 
 constexpr std::string_view kRequirepass = "requirepass";
@@ -72,6 +88,15 @@ Result<SettingValue> parse_for_redis(const SettingSpec& spec, std::string_view t
 }
 
 Result<> apply_change_to_config(Config& config, const SettingChange& change) {
+  // CONFIG SET has validated these two.
+  if (change.name == "save") {
+    config.redis.save_points = *parse_save_points(change.value);
+    return {};
+  }
+  if (change.name == "appendonly") {
+    config.redis.appendonly = same_word(change.value, "yes");
+    return {};
+  }
   const SettingSpec* const spec = find_by_config_name(change.name);
   if (spec == nullptr || spec->change != SettingSpec::Change::kAtOnce) {
     return std::unexpected("can't set immutable config");
@@ -130,7 +155,19 @@ std::vector<Setting> RuntimeSettings::matching(const SettingFilter& wanted) cons
   add("bind", bind_text(config_));
   add("peer_port", std::to_string(config_.peer_port));
   add("http_port", std::to_string(status_.port()));
+  if (!config_.redis.keeps_files) return settings;
+  const RedisOptions& redis = config_.given.redis();
+  add("dir", absolute_path(redis.in_dir(".")));
+  add("dbfilename", redis.dbfilename);
+  add("appenddirname", redis.appenddirname);
+  add("appendfilename", redis.appendfilename);
+  add("appendonly", config_.redis.appendonly ? "yes" : "no", true);
+  add("save", save_points_text(config_.redis.save_points), true);
   return settings;
+}
+
+std::string RuntimeSettings::redis_config_file() const {
+  return absolute_path(config_.given.redis().file);
 }
 
 NumericSettings RuntimeSettings::numbers() const {
@@ -306,12 +343,17 @@ Result<> RuntimeSettings::rewrite() {
 }
 
 Result<std::string> RuntimeSettings::read_acl_file() const {
-  return config_.acl_file.empty() ? Settings::read_acl_file() : read_acl_text(config_.acl_file);
+  if (config_.acl_file.empty()) return Settings::read_acl_file();
+  std::string text = RAFTKV_TRY(read_acl_text(config_.acl_file));
+  end_user_exemptions(config_.data_dir, text);
+  return text;
 }
 
 Result<> RuntimeSettings::write_acl_file(std::string_view text) {
   if (config_.acl_file.empty()) return Settings::write_acl_file(text);
-  return storage::replace_file(config_.acl_file, text, S_IRUSR | S_IWUSR);
+  RAFTKV_TRY(storage::replace_file(config_.acl_file, text, S_IRUSR | S_IWUSR));
+  end_user_exemptions(config_.data_dir, text);
+  return {};
 }
 
 }  // namespace raftkv::server

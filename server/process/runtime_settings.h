@@ -38,6 +38,7 @@ class RuntimeSettings final : public Settings {
 
   std::vector<Setting> matching(const SettingFilter& wanted) const override;
   NumericSettings numbers() const override;
+  std::string redis_config_file() const override;
   std::expected<void, SettingError> change(std::span<const SettingChange> changes) override;
   Result<> rewrite() override;
   Result<std::string> read_acl_file() const override;

@@ -18,6 +18,8 @@
 #include "server/net/sockets.h"
 #include "server/process/loop/system_clocks.h"
 #include "server/process/restart_process.h"
+#include "server/process/startup/redis_data.h"
+#include "server/process/startup/redis_limits.h"
 
 namespace raftkv::server {
 namespace {
@@ -48,8 +50,8 @@ Server::Server(Config config)
                 certificates_, events_),
       bootstrap_(config_, peer_loop_, replica_, directory_, peers_, status_, events_, process_),
       enrollment_(config_, peer_loop_, turns_, replica_, directory_, peers_, events_, process_),
-      shutdown_(config_, turns_, replica_, client_ports_, service_manager_, stats_, process_,
-                [this] { peers_.shards().stop([this] { close_peer_ports(); }); }),
+      shutdown_(config_, turns_, replica_, client_ports_, persistence_.dumps(), service_manager_,
+                stats_, process_, [this] { peers_.shards().stop([this] { close_peer_ports(); }); }),
       replica_environment_(config_, &loop_, peer_loop_, replica_, storage_, persistence_, peers_,
                            client_ports_, authentication_, status_, bootstrap_, enrollment_,
                            shutdown_, watch_, events_),
@@ -95,6 +97,12 @@ Result<> Server::start() {
   certificates_.start();
   RAFTKV_TRY(enrollment_.finish_setting_aside());
   RAFTKV_TRY(bootstrap_.import_dump([this] { return client_ports_.probe_redis_ports(); }));
+  std::optional<RedisFiles> redis_files;
+  if (config_.redis.keeps_files) {
+    redis_files = RAFTKV_TRY(open_redis_files(config_));
+    fit_memory_limit(config_, redis_files->record().may_lower_maxmemory);
+  }
+  const bool lacks_default_port = is_any_port_busy(config_.redis.default_listeners);
   RAFTKV_TRY(start_peers());
   RAFTKV_TRY(client_ports_.bind_other_ports(host_, bind_hosts_));
   RAFTKV_TRY(start_replica());
@@ -104,7 +112,9 @@ Result<> Server::start() {
   peers_.refresh_member_addresses();
   bootstrap_.watch_links();
   RAFTKV_TRY(authentication_.start_users(host_));
-  return declared_settings_.start();
+  RAFTKV_TRY(declared_settings_.start());
+  if (redis_files) persistence_.start_dumps(*std::move(redis_files), lacks_default_port);
+  return {};
 }
 
 void Server::start_timer_and_signals() {
@@ -160,7 +170,7 @@ Result<> Server::check_settings_for_members() const {
 
 // --- serving -------------------------------------------------------------------------------------
 
-void Server::run() {
+bool Server::run() {
   log_start();
   settings_.apply_log_level();  // only now, so that the error of a failed start always shows
   turns_.request_turn();
@@ -170,6 +180,7 @@ void Server::run() {
   uv_run(&loop_, UV_RUN_DEFAULT);
   peer_loop_.finish();
   LOG(INFO) << "node " << config_.node_id << " is exiting";
+  return !persistence_.dumps() || persistence_.dumps()->shutdown_outcome()->has_value();
 }
 
 void Server::log_start() {
@@ -178,6 +189,17 @@ void Server::log_start() {
     LOG(INFO) << fmt::format("these directives have no effect in RaftKV and are ignored: {}",
                              fmt::join(ignored, ", "));
   }
+  LOG_IF(INFO, config_.redis.keeps_files)
+      << "every write waits until it is synced to disk in " << config_.data_dir
+      << ", regardless of save, appendonly and appendfsync. Writes that are not pipelined or "
+         "concurrent are therefore slower than in Redis";
+  LOG_IF(WARNING, config_.redis.keeps_files && config_.redis.save_points.empty() &&
+                      !config_.redis.appendonly)
+      << "this configuration disables persistence in Redis, but RaftKV stores all data on disk, "
+         "and keeps it across restarts";
+  LOG_IF(WARNING, config_.redis.keeps_files && config_.redis.appendonly)
+      << "the append-only files have data only while this node is stopped; backup jobs must run "
+         "BGSAVE and copy the dump instead";
   if (status_.port() != 0) {
     LOG(INFO) << "serving metrics, health checks and the status page at "
               << (config_.tls.mode == TlsMode::kOff ? "http://" : "https://")
@@ -241,7 +263,8 @@ void Server::tick() {
 void Server::review_leadership(const ClusterStatus& cluster, uint64_t now_us) {
   // The measurements of an idle or restarted node are too old to justify a transfer.
   const bool probes_disk =
-      status_.monitor().needs_disk_probe() || own_disk_seems_faster_than_leaders(cluster);
+      !replica_->consensus().is_sole_voter() &&
+      (status_.monitor().needs_disk_probe() || own_disk_seems_faster_than_leaders(cluster));
   replica_->consensus().with_core([&](SharedCore& core) {
     core.node().set_ratings(rate_fitness(cluster));
     if (probes_disk) core.node().probe_disk();

@@ -56,14 +56,17 @@ class Server final : private NodeControl {
   // Call this before start(), too. Resolves the hosts to listen on (bind_hosts.h). The error is one
   // line for the operator, who has to change a setting.
   Result<> resolve_hosts();
+  // For --check_config, instead of start().
+  Result<> check_redis_files() const { return bootstrap_.check_redis_files(); }
   // Binds the ports, opens the data directory and recovers the log. The error is one line for the
   // operator: what is wrong and what to do.
   Result<> start();
   // Call this after start(): the log may have members that the flags do not name. The error is one
   // line for the operator, who has to change a setting.
   Result<> check_settings_for_members() const;
-  // Serves until SIGTERM, SIGINT or SHUTDOWN; returns after a graceful shutdown.
-  void run();
+  // Serves until SIGTERM, SIGINT or SHUTDOWN; returns after a graceful shutdown. False if Redis's
+  // files could not be written at the end.
+  bool run();
 
  private:
   struct MainLoop : uv_loop_t {

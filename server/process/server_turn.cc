@@ -34,6 +34,7 @@ TurnLoop::NextTurn Server::run_turn() {
   bool more = end_replica_turns();
   if (replica_->executor().is_ready_leader()) client_ports_.announce_ready();
   if (persistence_.flushes().advance(peers_.shard_id())) more = true;
+  if (auto& dumps = persistence_.dumps()) dumps->advance();
   if (shutdown_.requested()) shutdown_.advance();
   const TurnLoop::NextTurn peers = finish_peer_turn();
   record_turn(began_us);

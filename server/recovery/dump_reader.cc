@@ -60,27 +60,30 @@ class DumpReader {
   DumpReader(const ImportRdbOptions& options, bool keeps_keys, Dump& dump)
       : options_(options), keeps_keys_(keeps_keys), dump_(dump) {}
 
-  Result<> read() {
+  // Returns the size of the RDB data. An error begins with `prefix` and the file's name.
+  Result<uint64_t> read(std::string_view prefix = "--import_rdb=", bool is_preamble = false) {
     auto file = storage::RdbFile::open(options_.file);
-    const std::string problem = file ? read(*file) : file.error().text;
-    if (problem.empty()) return {};
-    return std::unexpected(fmt::format("--import_rdb={}: {}", options_.file, problem));
+    const std::string problem = file ? read(*file, is_preamble) : file.error().text;
+    if (problem.empty()) return end_;
+    return std::unexpected(fmt::format("{}{}: {}", prefix, options_.file, problem));
   }
 
  private:
-  std::string read(storage::ByteSource& file) {
+  std::string read(storage::ByteSource& file, bool is_preamble) {
     const uint64_t size = std::max<uint64_t>(file.remaining().value_or(1), 1);
     HashedSource source(file);
-    RdbReader reader(source, {.report_unsupported = true});
+    RdbReader reader(source, {.report_unsupported = true, .is_preamble = is_preamble});
     for (ProgressTimer progress;;) {
       const auto item = reader.next();
       if (!item) return item.error().text;
       if (*item == RdbReader::Item::kEnd) break;
       if (std::string problem = load_item(*item, reader); !problem.empty()) return problem;
+      if (const auto fits = dump_.limit_memory(); !fits) return fits.error().text;
       if (!progress.is_due()) continue;
       LOG(INFO) << (keeps_keys_ ? "read " : "checked ") << 100 * reader.offset() / size << "% of "
                 << options_.file;
     }
+    end_ = reader.offset();
     LOG_IF(WARNING, !reader.warning().empty()) << options_.file << ": " << reader.warning();
     dump_.digest =
         fmt::format("SHA-256 {} at cluster version {}", source.finish(), options_.cluster_version);
@@ -171,22 +174,43 @@ class DumpReader {
   const ImportRdbOptions& options_;
   const bool keeps_keys_;
   Dump& dump_;
+  uint64_t end_ = 0;
   storage::SnapshotHeaderReader fields_;
   storage::SnapshotHeaderReader header_;
 };
 
 }  // namespace
 
+Result<> Dump::limit_memory() {
+  if (dropped_bytes + databases.live_memory() > bytes_max) return std::unexpected(too_large);
+  if (databases.live_memory() <= kept_bytes_max) return {};
+  dropped_bytes += databases.live_memory();
+  databases.clear();
+  constexpr size_t kFreeingSteps = 4096;
+  while (databases.work_slice(kFreeingSteps)) {
+  }
+  return {};
+}
+
 Result<std::string> check_dump(const ImportRdbOptions& options) {
   Dump dump{data::Databases(0, options.databases)};
   RAFTKV_TRY(DumpReader(options, false, dump).read());
+  RAFTKV_TRY(check_shard_of(dump, options));
+  return dump.digest;
+}
+
+Result<uint64_t> read_redis_rdb(const ImportRdbOptions& options, bool is_preamble, Dump& dump) {
+  return DumpReader(options, true, dump).read("", is_preamble);
+}
+
+Result<> check_shard_of(const Dump& dump, const ImportRdbOptions& options) {
   if (const uint32_t of = std::max(dump.shard.record().number, 1U); options.shard != of) {
     return std::unexpected(
         fmt::format("{0} contains the data of shard {1}, but this node belongs to shard {2}. Use "
                     "the file for shard {2}, or start this node with --shard={1}",
                     options.file, of, options.shard));
   }
-  return dump.digest;
+  return {};
 }
 
 Result<std::unique_ptr<Dump>> read_dump(const ImportRdbOptions& options, uint64_t hash_seed) {

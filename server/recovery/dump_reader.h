@@ -1,5 +1,5 @@
-// Reads the file of --import_rdb. Both functions block, and log their progress. Their errors name
-// the file.
+// Reads the file of --import_rdb, or one of Redis. The functions block, and log their progress.
+// Their errors name the file.
 #pragma once
 
 #include <chrono>
@@ -45,11 +45,27 @@ struct Dump {
   // The file's SHA-256 and the cluster version, on which all founders must agree
   // (Identity::import_digest).
   std::string digest{};
+
+  // Reading fails with `too_large` once the keys take more memory than `bytes_max`.
+  uint64_t bytes_max = UINT64_MAX;
+  Error too_large{};
+  // For a check: the keys are dropped, but still counted, whenever they take more than this.
+  uint64_t kept_bytes_max = UINT64_MAX;
+  uint64_t dropped_bytes = 0;
+
+  // Applies those limits. Call this after each change of the keys.
+  Result<> limit_memory();
 };
 
 // Validates the file without storing its keys, so it misses duplicate keys. Returns Dump::digest.
 Result<std::string> check_dump(const ImportRdbOptions& options);
 
 Result<std::unique_ptr<Dump>> read_dump(const ImportRdbOptions& options, uint64_t hash_seed);
+
+// Adds the content of Redis's own file to `dump`. Returns the size of the RDB data in bytes.
+Result<uint64_t> read_redis_rdb(const ImportRdbOptions& options, bool is_preamble, Dump& dump);
+
+// Fails if the file belongs to another shard than this node.
+Result<> check_shard_of(const Dump& dump, const ImportRdbOptions& options);
 
 }  // namespace raftkv::server

@@ -13,19 +13,27 @@ namespace raftkv::server {
 
 std::string ImportedLibraries::add(std::string_view code) {
   const std::string_view call[] = {"FUNCTION", "LOAD", code};
-  const auto commands = LibraryLoader(interpreter_, *this).load(libraries_, call);
-  if (!commands) {
-    const auto head = lua::read_library_head(code);
-    return fmt::format(
-        "could not load {}: {} (to skip this library, load the file with 'raftkv-cli import "
-        "--skip_unsupported')",
-        head ? fmt::format("library '{}'", head->name) : "a library", commands.error().text);
-  }
+  const std::string error = change(Scripting::kLoadLibrary, call);
+  if (error.empty()) return {};
+  const auto head = lua::read_library_head(code);
+  return fmt::format(
+      "could not load {}: {} (to skip this library, load the file with 'raftkv-cli import "
+      "--skip_unsupported')",
+      head ? fmt::format("library '{}'", head->name) : "a library", error);
+}
+
+std::string ImportedLibraries::change(Scripting what, Args args) {
+  LibraryLoader loader(interpreter_, *this);
+  Result<std::vector<LibraryLoader::Command>> commands(
+      std::in_place, 1, LibraryLoader::Command(args.begin(), args.end()));
+  if (what == Scripting::kLoadLibrary) commands = loader.load(libraries_, args);
+  if (what == Scripting::kRestoreLibraries) commands = loader.restore(libraries_, args);
+  if (!commands) return commands.error().text;
   for (const auto& command : *commands) {
     const std::vector<std::string_view> words(command.begin(), command.end());
     resp::ReplyBuffer unread;
     resp::ReplyWriter reply(unread);
-    change_libraries(libraries_, Scripting::kLoadLibrary, words, reply);
+    change_libraries(libraries_, CommandTable::instance().resolve(words)->scripting, words, reply);
   }
   return {};
 }

@@ -6,6 +6,7 @@
 #include <string>
 #include <string_view>
 
+#include "server/command/core/command.h"
 #include "server/lua/interpreter.h"
 #include "server/replica/state/library_set.h"
 
@@ -15,6 +16,8 @@ class ImportedLibraries final : private lua::ScriptHost {
  public:
   // Adds the library. Returns the error, or an empty text.
   std::string add(std::string_view code);
+  // Executes FUNCTION LOAD, RESTORE, DELETE or FLUSH. Returns the error, or an empty text.
+  std::string change(Scripting what, Args args);
   const LibrarySet& all() const { return libraries_; }
 
  private:

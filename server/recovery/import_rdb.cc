@@ -112,17 +112,19 @@ Result<uint64_t> fill_log(const ImportRdbOptions& options, const storage::Identi
       "on all initial members",
       identity.import_digest);
   if (options.file.empty()) return Failure("--import_rdb is not set. " + needed);
-  const auto dump = read_dump(options, hash_seed_of(founders_of(identity)));
-  if (!dump) return Failure(fmt::format("{}. {}", dump.error().text, needed));
-  if ((*dump)->digest != identity.import_digest) {
+  const auto read =
+      options.loaded != nullptr ? nullptr : read_dump(options, hash_seed_of(founders_of(identity)));
+  if (!read) return Failure(fmt::format("{}. {}", read.error().text, needed));
+  Dump& dump = options.loaded != nullptr ? *options.loaded : **read;
+  if (dump.digest != identity.import_digest) {
     return Failure(fmt::format("--import_rdb={} is not the expected file (it has {}). {}",
-                               options.file, (*dump)->digest, needed));
+                               options.file, dump.digest, needed));
   }
-  if (auto stored = store_imported_dump(options, identity, **dump, **log); !stored) {
+  if (auto stored = store_imported_dump(options, identity, dump, **log); !stored) {
     return make_error(stored.error().code,
                       stored.error().text + "; fix the problem and restart the node");
   }
-  const uint64_t keys = (*dump)->databases.size();
+  const uint64_t keys = dump.databases.size();
   LOG(INFO) << "imported " << plural(keys, "key") << " from " << options.file;
   return keys;
 }
@@ -181,7 +183,9 @@ Result<ImportRdbReport> import_rdb(const ImportRdbOptions& options) {
                     options.data_dir, identity.shard_id));
   }
   std::string digest;
-  if (given && !identity.has_cluster() && !options.flags.listed.empty()) {
+  if (options.loaded != nullptr) {
+    digest = options.loaded->digest;
+  } else if (given && !identity.has_cluster() && !options.flags.listed.empty()) {
     auto checked = check_dump(options);
     if (!checked) return Failure(checked.error());
     digest = *std::move(checked);

@@ -20,6 +20,8 @@
 
 namespace raftkv::server {
 
+struct Dump;
+
 struct ImportRdbOptions {
   std::string file;  // empty: none is given
   std::string data_dir;
@@ -30,6 +32,8 @@ struct ImportRdbOptions {
   uint32_t shard = 1;  // the file must be of this one; a cluster without shards is shard 1
   // May refuse the import before the directory is tied to the file. May be empty.
   std::function<Result<>(const std::string& data_dir, uint64_t file_bytes)> check_room{};
+  // The content of `file`, if the caller has read it. Only for a single founder.
+  Dump* loaded = nullptr;
 };
 
 struct ImportRdbReport {

@@ -75,7 +75,8 @@ void validate_command(const acl::Access& access, const ClientState& client, Args
                       Verdict& verdict) {
   const CommandTable& table = CommandTable::instance();
   verdict.spec = table.resolve(args);
-  if (verdict.spec == nullptr || !arity_fits(*verdict.spec, args.size())) {
+  if (verdict.spec == nullptr || verdict.spec->disabled ||
+      !arity_fits(*verdict.spec, args.size())) {
     verdict.error = table.lookup_error(args, &verdict.spec);
     return;
   }

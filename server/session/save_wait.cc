@@ -1,10 +1,11 @@
 #include "server/session/save_wait.h"
 
+#include "server/command/core/persistence.h"
 #include "server/replica/replica.h"
 
 namespace raftkv::server {
 
-Result<SaveWait> SaveWait::begin(Replica& replica) {
+Result<SaveWait> SaveWait::begin(Replica& replica, RedisDump* dump) {
   const raft::Index applied = replica.state().applied_index();
   if (applied == 0) return std::unexpected(std::string("ERR this node has nothing to save yet"));
   // A node that already refuses writes still saves, because that may be the last chance.
@@ -19,13 +20,24 @@ Result<SaveWait> SaveWait::begin(Replica& replica) {
   // If the newest snapshot is up to date, the request takes no new one, but updates LASTSAVE.
   if (status.index >= applied) replica.dataset().request_snapshot();
   replica.dataset().expedite_snapshot(applied);
-  return SaveWait(applied, status.failures);
+  SaveWait wait(applied, status.failures);
+  wait.dump_ = dump;
+  if (dump != nullptr) wait.dump_request_ = dump->request();
+  return wait;
+}
+
+bool SaveWait::dump_is_over() {
+  if (dump_ == nullptr) return true;
+  const auto outcome = dump_->outcome(dump_request_);
+  // raftkv-cli, which needs only the snapshot, recognizes this error.
+  if (outcome && !*outcome) outcome_ = "ERR the dump failed: " + outcome->error().text;
+  return outcome.has_value();
 }
 
 bool SaveWait::over(Replica& replica) {
   if (over_) return true;
   const SnapshotStatus& status = replica.snapshot_status();
-  if (status.recorded_index >= wanted_index_) return over_ = true;
+  if (status.recorded_index >= wanted_index_) return over_ = dump_is_over();
   // The failure of an older snapshot, which was already running, does not count.
   if (status.failures > failures_ && status.failed_index >= wanted_index_) {
     outcome_ = "ERR the snapshot failed: " + status.error;

@@ -10,12 +10,13 @@
 
 namespace raftkv::server {
 
+class RedisDump;
 class Replica;
 
 class SaveWait final : public PendingOperation {
  public:
-  // The error has neither '-' nor CRLF.
-  static Result<SaveWait> begin(Replica& replica);
+  // The error has neither '-' nor CRLF. With `dump`, the wait also includes a new dump.
+  static Result<SaveWait> begin(Replica& replica, RedisDump* dump = nullptr);
 
   // Asks for a snapshot if none is in progress that is recent enough: an earlier one may have been
   // abandoned without a failure.
@@ -25,6 +26,10 @@ class SaveWait final : public PendingOperation {
  private:
   SaveWait(raft::Index wanted, uint64_t failures) : wanted_index_(wanted), failures_(failures) {}
 
+  bool dump_is_over();
+
+  const RedisDump* dump_ = nullptr;
+  uint64_t dump_request_ = 0;
   raft::Index wanted_index_;  // the snapshot must have at least this index
   uint64_t failures_;         // of snapshots, before SAVE began
   bool over_ = false;

@@ -177,7 +177,7 @@ Execution SessionHandlers::run_admin_command(const CommandSpec& spec, Args args,
 Execution SessionHandlers::save(const CommandSpec& spec) {
   if (!context_.replies.drained()) return context_.wait.begin(WaitReason::kDrained);
   if (operation_ == nullptr) {
-    auto snapshot = SaveWait::begin(context_.replica);
+    auto snapshot = SaveWait::begin(context_.replica, context_.requester.host.persistence.dump());
     if (!snapshot) return context_.refuse(snapshot.error().text, &spec);
     operation_ = std::make_unique<SaveWait>(std::move(*snapshot));
   }

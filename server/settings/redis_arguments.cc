@@ -9,12 +9,14 @@
 #include <map>
 #include <utility>
 
+#include <algorithm>
 #include "base/address.h"
 #include "base/parse_number.h"
 #include "base/settings_text.h"
 #include "base/text/split.h"
 #include "resp/inline_request.h"
 #include "server/command/acl/acl_file.h"
+#include "server/command/core/command.h"
 #include "server/command/core/local_text.h"
 #include "server/settings/redis_directives.h"
 #include "server/settings/setting_table.h"
@@ -62,6 +64,8 @@ class RedisTranslator {
   Result<> apply(const std::string& name, const Values& values, const std::string& location);
   Result<> add_setting(std::string_view name, const Values& values, const std::string& location);
   Result<> add_user(const Values& values);
+  Result<> add_save_points(std::string_view text);
+  Result<> disable_command(const Values& values);
   Result<> set_bind(std::string_view addresses);
   Result<> set_option(std::string_view name, const std::string& value);
   void report(const std::string& subject, const Result<>& result) {
@@ -115,7 +119,8 @@ size_t RedisTranslator::read_option(std::span<const std::string> arguments) {
   if (!rest.empty()) values.push_back(rest.substr(1));
   for (; rest.empty() && used < arguments.size(); ++used) {
     // A password may look like an option. RaftKV's own flags may have a single dash.
-    const bool required = values.empty() && is_setting && !is_switch;
+    const bool required =
+        values.empty() && ((is_setting && !is_switch) || name == "proc-title-template");
     if (!required && arguments[used].starts_with(is_setting ? "-" : "--")) break;
     values.emplace_back(arguments[used]);
   }
@@ -189,6 +194,8 @@ Result<> RedisTranslator::apply(const std::string& name, const Values& values,
   if (rule->outcome == Outcome::kProcess) {
     if (name == "user") return add_user(values);
     if (name == "bind") return set_bind(value);
+    if (name == "save") return add_save_points(value);
+    if (name == "rename-command") return disable_command(values);
     return values.size() == 1 ? set_option(name, value) : wrong("expected exactly one value");
   }
   const auto bytes = parse_bytes(value);
@@ -232,6 +239,30 @@ Result<> RedisTranslator::add_user(const Values& values) {
   return {};
 }
 
+Result<> RedisTranslator::add_save_points(std::string_view text) {
+  // Compose files often pass the quotes of --save "" on to the server.
+  const auto points = parse_save_points(text == "\"\"" || text == "''" ? "" : text);
+  if (!points) {
+    redis_.ignored.insert("save");  // release 1.2 started with any value
+    return {};
+  }
+  if (!redis_.save_points || points->empty()) redis_.save_points.emplace();
+  redis_.save_points->insert(redis_.save_points->end(), points->begin(), points->end());
+  return {};
+}
+
+Result<> RedisTranslator::disable_command(const Values& values) {
+  if (values.size() != 2 || !values[1].empty()) {
+    return wrong(
+        "a command can only be disabled, with the new name \"\"; to reserve it for an "
+        "administrator, deny it to others, as in 'user default on >PASSWORD ~* &* +@all -config'");
+  }
+  redis_.disabled_commands.emplace_back(values[0]);
+  if (CommandTable::instance().find(values[0]) == nullptr)
+    redis_.ignored.insert(fmt::format("rename-command {}", values[0]));
+  return {};
+}
+
 Result<> RedisTranslator::set_bind(std::string_view addresses) {
   redis_.bind.clear();
   for (const std::string_view address : split_words(addresses, " ")) {
@@ -253,6 +284,8 @@ Result<> RedisTranslator::set_option(std::string_view name, const std::string& v
     redis_.tls_port = RAFTKV_TRY(parse_tcp_port(value));
   } else if (name == "appendonly") {
     redis_.appendonly = RAFTKV_TRY(parse_yes_or_no(value));
+  } else if (name == "aof-load-truncated") {
+    redis_.aof_load_truncated = RAFTKV_TRY(parse_yes_or_no(value));
   } else if (name == "daemonize") {
     redis_.daemonize = RAFTKV_TRY(parse_yes_or_no(value));
   } else if (name == "supervised") {
@@ -280,6 +313,15 @@ Result<> RedisTranslator::set_option(std::string_view name, const std::string& v
 
 std::string RedisOptions::in_dir(const std::string& path) const {
   return path.empty() ? path : (std::filesystem::path(dir) / path).string();
+}
+
+std::string RedisOptions::instance_name() const {
+  const RedisOptions defaults;
+  std::string name = dbfilename.empty() ? defaults.dbfilename : dbfilename;
+  if (appenddirname != defaults.appenddirname) name += "+" + appenddirname;
+  if (appendfilename != defaults.appendfilename) name += "+" + appendfilename;
+  std::ranges::replace(name, '/', '+');
+  return name;
 }
 
 TranslatedArguments translate_redis_arguments(std::span<const std::string> arguments) {

@@ -7,6 +7,7 @@
 #include <span>
 #include <string>
 #include <vector>
+#include "server/command/config/save_points.h"
 
 namespace raftkv::server {
 
@@ -24,6 +25,9 @@ struct RedisOptions {
   std::optional<bool> appendonly;
   std::string appenddirname = "appendonlydir";
   std::string appendfilename = "appendonly.aof";
+  bool aof_load_truncated = true;
+  std::optional<std::vector<SavePoint>> save_points;
+  std::vector<std::string> disabled_commands;
   std::string users;  // the `user` directives, as the text of an ACL file
   std::string logfile;
   std::string pidfile;
@@ -34,6 +38,8 @@ struct RedisOptions {
   // Resolves a path as Redis does, relative to `dir`. An empty path stays empty. RaftKV does not
   // change its working directory, because a process that restarts itself reads its arguments again.
   std::string in_dir(const std::string& path) const;
+  // Distinguishes instances that share `dir`, by the names of their files. It is a valid file name.
+  std::string instance_name() const;
 };
 
 struct TranslatedArguments {

@@ -19,8 +19,9 @@ constexpr auto kDirectiveRules = [] {
   // Names are listed in full. A pattern could ignore a future directive that restricts access.
   return std::to_array<DirectiveRule>({
       {kProcess,
-       "appenddirname appendfilename appendonly bind daemonize dbfilename dir include logfile "
-       "pidfile port supervised tls-port user"},
+       "aof-load-truncated appenddirname appendfilename appendonly bind daemonize dbfilename dir "
+       "include logfile "
+       "pidfile port rename-command save supervised tls-port user"},
       {kRejected, "replicaof slaveof", "no one",
        "to copy data from a running server, use 'raftkv-cli migrate'; to add a node, use "
        "'raftkv-cli members add'"},
@@ -30,15 +31,11 @@ constexpr auto kDirectiveRules = [] {
        "failover is built in; use --sentinel_listen to serve Sentinel clients"},
       {kRejected, "min-replicas-to-write min-slaves-to-write", "0",
        "every write waits for a majority of the nodes; run three nodes instead"},
-      {kRejected, "rename-command", "",
-       "deny the command with an ACL rule instead, such as -flushall in a 'user' directive"},
       {kRejected, "loadmodule", "",
        "JSON and Bloom filters are built in, and other modules cannot be loaded"},
       {kRejected, "acl-pubsub-default", "resetchannels",
        "add the rule allchannels to each user that needs it"},
       {kRejected, "client-default-resp", "2", "clients must send HELLO 3 to use RESP3"},
-      {kRejected, "proto-max-bulk-len", "512mb",
-       "use --max_entry_bytes to limit the size of a command"},
       {kRejected, "import-mode", "no",
        "use 'raftkv-cli import' or 'raftkv-cli migrate' to load data"},
       {kRejected, "locale-collate", "",
@@ -49,7 +46,6 @@ constexpr auto kDirectiveRules = [] {
        "remove the calls of deprecated Lua functions from your scripts"},
       {kRejected, "stream-idmp-duration stream-idmp-maxsize", "100",
        "use XCFGSET to configure each stream"},
-      {kRejected, "syslog-enabled", "no", "use 'logfile', or let systemd forward the log"},
       {kRejected, "unixsocketgroup", "",
        "put the socket in a directory that has this group and the setgid bit"},
       {kRejected, "bind-source-addr", "", "choose the source address in the routing table"},
@@ -64,7 +60,7 @@ constexpr auto kDirectiveRules = [] {
        "active-defrag-ignore-bytes active-defrag-max-scan-fields active-defrag-threshold-lower "
        "active-defrag-threshold-upper active-expire-effort activedefrag activerehashing "
        "always-show-logo aof-disable-auto-gc aof-load-broken aof-load-broken-max-size "
-       "aof-load-corrupt-tail-max-size aof-load-truncated aof-rewrite-cpulist "
+       "aof-load-corrupt-tail-max-size aof-rewrite-cpulist "
        "aof-rewrite-incremental-fsync aof-timestamp-enabled aof-use-rdb-preamble "
        "aof_rewrite_cpulist appendfsync array-slice-size array-sparse-kmax array-sparse-kmin "
        "auto-aof-rewrite-min-size auto-aof-rewrite-percentage availability-zone bgsave-cpulist "
@@ -97,21 +93,24 @@ constexpr auto kDirectiveRules = [] {
        "maxmemory-eviction-tenacity min-io-threads-avoid-copy-reply min-replicas-max-lag "
        "min-slaves-max-lag mptcp no-appendfsync-on-rewrite oom-score-adj oom-score-adj-values "
        "prefetch-batch-max-size primaryauth primaryuser proc-title-template "
-       "propagation-error-behavior rdb-del-sync-files rdb-save-incremental-fsync "
+       "propagation-error-behavior proto-max-bulk-len rdb-del-sync-files "
+       "rdb-save-incremental-fsync "
        "rdb-version-check rdbchecksum rdbcompression rdma-bind rdma-completion-vector "
        "rdma-rx-size repl-backlog-size repl-backlog-ttl repl-disable-tcp-nodelay "
        "repl-diskless-load repl-diskless-sync repl-diskless-sync-delay "
        "repl-diskless-sync-max-replicas repl-mptcp repl-ping-replica-period "
-       "repl-ping-slave-period repl-timeout replica-announce-ip replica-announce-port "
+       "repl-ping-slave-period repl-rdb-channel repl-timeout replica-announce-ip "
+       "replica-announce-port "
        "replica-announced replica-full-sync-buffer-limit replica-ignore-disk-write-errors "
        "replica-ignore-maxmemory replica-lazy-flush replica-priority replica-read-only "
-       "replica-serve-stale-data sanitize-dump-payload save server-cpulist server_cpulist "
+       "replica-serve-stale-data sanitize-dump-payload server-cpulist server_cpulist "
        "set-max-intset-entries set-max-listpack-entries set-max-listpack-value set-proc-title "
        "shutdown-on-sigint shutdown-on-sigterm shutdown-timeout slave-announce-ip "
        "slave-announce-port slave-ignore-maxmemory slave-lazy-flush slave-priority "
        "slave-read-only slave-serve-stale-data slot-migration-max-failover-repl-bytes "
        "slowlog-entry-max-argc slowlog-entry-max-string-len stop-writes-on-bgsave-error "
-       "stream-node-max-bytes stream-node-max-entries syslog-facility syslog-ident tcp-backlog "
+       "stream-node-max-bytes stream-node-max-entries syslog-enabled syslog-facility syslog-ident "
+       "tcp-backlog "
        "tls-auto-reload-interval tls-client-cert-file tls-client-key-file "
        "tls-client-key-file-pass tls-cluster tls-dh-params-file tls-prefer-server-ciphers "
        "tls-replication tls-session-cache-size tls-session-cache-timeout tls-session-caching "

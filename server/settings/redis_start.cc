@@ -1,11 +1,17 @@
 #include "server/settings/redis_start.h"
 
-#include <unistd.h>
-
 #include <algorithm>
 
+#include <fmt/format.h>
+#include <sys/socket.h>
+#include <cerrno>
+#include <filesystem>
+#include "base/descriptor.h"
+#include "base/settings_text.h"
 #include "server/net/loopback_name.h"
+#include "server/recovery/redis_files.h"
 #include "server/settings/config.h"
+#include "storage/disk/replace_file.h"
 #include "storage/log/identity.h"
 
 namespace raftkv::server {
@@ -90,7 +96,97 @@ ConfigResult<> close_default_ports(Config& config) {
   return {};
 }
 
+// A port that the user has not asked for must not keep a replacement for Redis from starting.
+bool has_busy_default_port(const Config& config) {
+  for (const char* name : {"listen", "peer_listen", "standalone_listen", "cluster_secret_file"}) {
+    if (config.given.has(name)) return false;
+  }
+  const auto is_busy = [](const std::string& given, const char* usual) {
+    const auto address = parse_address(given.empty() ? usual : given);
+    return address &&
+           is_any_port_busy(
+               {{.host = address->host, .port = address->port, .purpose = "", .flag = ""}});
+  };
+  return config.given.redis().used && config.redis.adopts_data &&
+         (is_busy(config.unparsed.listen, "127.0.0.1:7001") ||
+          is_busy(config.unparsed.peer_listen, "127.0.0.1:17001"));
+}
+
+std::string owner_of(const std::string& data_dir) {
+  return settings_text::read(data_dir + kRedisStyleMarker).value_or("");
+}
+
+bool has_import_marker(const RedisOptions& redis) {
+  return may_exist(redis.in_dir(redis.dbfilename) + kImportMarkerSuffix);
+}
+
+bool has_any_import_marker(const RedisOptions& redis) {
+  std::error_code error;
+  for (std::filesystem::directory_iterator it(redis.in_dir("."), error), end; !error && it != end;
+       it.increment(error)) {
+    if (it->path().extension() == kImportMarkerSuffix) return true;
+  }
+  return false;
+}
+
+// Gives each instance in `dir` its own data directory. Release 1.2 used the same name for all.
+ConfigResult<> choose_data_directory(Config& config) {
+  const RedisOptions& redis = config.given.redis();
+  const std::string name = redis.instance_name();
+  const std::string usual = config.data_dir;
+  const std::string own = usual + "-" + name;
+  const std::string owner = owner_of(usual);
+  bool uses_own = false;
+  if (may_exist(own) || !owner.empty()) {
+    uses_own = owner != name;
+  } else if (std::error_code unused;
+             !may_exist(usual) || std::filesystem::is_empty(usual, unused)) {
+    uses_own = name != RedisOptions().instance_name();
+  } else if (may_exist(usual + kRedisStyleMarker) && !has_import_marker(redis) &&
+             has_any_import_marker(redis)) {
+    // Release 1.2 has imported another dump, and would have marked this one at any later start.
+    uses_own = may_exist(redis.in_dir(redis.dbfilename));
+    if (!uses_own) {
+      return bad_setting(
+          "", fmt::format("{} was created with another dbfilename. If it has this instance's data, "
+                          "run 'touch {}{}'. Otherwise, run 'mkdir {}' as the server's user",
+                          usual, redis.in_dir(redis.dbfilename), kImportMarkerSuffix, own));
+    }
+  }
+  if (uses_own) config.data_dir = own;
+  return {};
+}
+
+void plan_redis_files(Config& config, bool is_redis_style_directory) {
+  const RedisOptions& redis = config.given.redis();
+  RedisStart& start = config.redis;
+  const std::string owner = owner_of(config.data_dir);
+  // A node that has replaced Redis, and was given --join or --data_dir later, must not leave its
+  // dump to grow old.
+  const bool has_adopted =
+      has_import_marker(redis) && config.import_rdb.empty() &&
+      (!config.given.has("data_dir") || may_exist(config.data_dir + kRedisFileRecord));
+  start.keeps_files = is_redis_style_directory && (start.adopts_data || has_adopted) &&
+                      (owner.empty() || owner == redis.instance_name());
+  start.appendonly = redis.appendonly.value_or(false);
+  const std::vector<SavePoint> defaults{{3600, 1}, {300, 100}, {60, 10000}};
+  if (!redis.dbfilename.empty()) start.save_points = redis.save_points.value_or(defaults);
+}
+
 }  // namespace
+
+bool is_any_port_busy(const std::vector<ListenRequest>& listeners) {
+  return std::ranges::any_of(listeners, [](const ListenRequest& request) {
+    const auto address = listen_address(request);
+    if (!address) return false;
+    const Descriptor probe(::socket(address->ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0));
+    const int on = 1;
+    ::setsockopt(probe.get(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
+    return ::bind(probe.get(), reinterpret_cast<const sockaddr*>(&*address), sizeof *address) !=
+               0 &&
+           errno == EADDRINUSE;
+  });
+}
 
 ConfigResult<> plan_redis_start(Config& config) {
   const GivenSettings& given = config.given;
@@ -99,7 +195,8 @@ ConfigResult<> plan_redis_start(Config& config) {
     return bad_setting(
         "aclfile", "--aclfile cannot be combined with 'user' directives; move them into that file");
   }
-  const bool marked = ::access((config.data_dir + kRedisStyleMarker).c_str(), F_OK) == 0;
+  if (!given.has("data_dir") && given.is_redis_style()) RAFTKV_TRY(choose_data_directory(config));
+  const bool marked = may_exist(config.data_dir + kRedisStyleMarker);
   const bool managed = given.has("data_dir") || given.has("cluster") || config.may_join() ||
                        config.replica.shard != 1;
   config.redis.adopts_data = !managed && (marked || given.is_redis_style());
@@ -107,12 +204,20 @@ ConfigResult<> plan_redis_start(Config& config) {
 
   const auto identity = storage::peek_identity(config.data_dir);
   const bool keeps_its_ports = identity && identity->has_value() && !marked;
+  plan_redis_files(config, !keeps_its_ports);
   const bool restricted = !redis.bind.empty() || redis.tls_port != 0 || redis.port == 0;
   const bool by_default = (redis.used || config.redis.adopts_data) && !keeps_its_ports &&
                           !given.has("standalone_listen");
   plan_redis_listeners(config, by_default || !redis.bind.empty());
-  if (restricted || (redis.port && !keeps_its_ports)) return close_default_ports(config);
+  if (restricted || (!keeps_its_ports && (redis.port || has_busy_default_port(config))))
+    return close_default_ports(config);
   return {};
+}
+
+Result<> claim_data_directory(const Config& config) {
+  if (!owner_of(config.data_dir).empty() || !config.given.is_redis_style()) return {};
+  return storage::replace_file(config.data_dir + kRedisStyleMarker,
+                               config.given.redis().instance_name());
 }
 
 }  // namespace raftkv::server

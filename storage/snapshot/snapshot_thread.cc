@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "base/error.h"
+#include "base/optional_system_calls.h"
 #include "base/wire.h"
 #include "storage/snapshot/format/crc64.h"
 #include "storage/snapshot/rdb/rdb_packer.h"
@@ -102,7 +103,9 @@ class SnapshotThread final : public SnapshotWriter {
 
   // On a busy machine, threads that reply to clients go first. On Linux this affects only the
   // calling thread, and a lower priority is always granted.
-  static void lower_priority() { ::setpriority(PRIO_PROCESS, 0, kNiceness); }
+  static void lower_priority() {
+    if (!avoid_optional_system_calls) ::setpriority(PRIO_PROCESS, 0, kNiceness);
+  }
 
   Result<> write_all() {
     if (Result<> opened = sink_->open(); !opened) return opened;

@@ -5,9 +5,10 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import unittest
 import time
 
-from tests.harness.cluster import HOST, MEMORY_FACTOR, SANITIZED, ClusterTestCase, die_with_parent, free_port_base, patience, until
+from tests.harness.cluster import BUILD_DIR, HOST, MEMORY_FACTOR, SCRIPTS, SANITIZED, ClusterTestCase, die_with_parent, free_port_base, patience, until
 from tests.harness.wire import Connection
 
 
@@ -29,6 +30,20 @@ def redis_answers(port):
         return False
 
 
+def debian_redis():
+    """Debian's redis-check-rdb is the server under another name, in a package that does not start a service."""
+    return shutil.which("redis-server") or shutil.which("redis-check-rdb")
+
+
+def newer_server(name):
+    """The program of Redis 8 ("redis") or Valkey 9 ("valkey"), which is installed at its first use."""
+    program = os.path.join(BUILD_DIR, f"newer_servers/{name}/bin/{name}-server")
+    if not os.path.exists(program) and not shutil.which("micromamba"):
+        raise unittest.SkipTest(f"micromamba is needed to install {name}")
+    subprocess.run([os.path.join(SCRIPTS, "dev/newer_servers.sh")], env={**os.environ, "RAFTKV_BUILD_DIR": BUILD_DIR}, check=True)
+    return program
+
+
 def start_redis(test, arguments=(), config="", program=None):
     """Starts Debian's Redis, or `program`, until the test ends. `config` is the text of its file. Returns its port."""
     folder = tempfile.TemporaryDirectory()
@@ -37,10 +52,9 @@ def start_redis(test, arguments=(), config="", program=None):
     config_path = os.path.join(folder.name, "redis.conf")
     with open(config_path, "w") as file:
         file.write(config)
-    # Debian's redis-check-rdb is the server under another name, in a package that does not start a service.
     redis = subprocess.Popen(
         ["redis-server", config_path, "--port", str(port), "--bind", HOST, "--save", "", "--dir", folder.name, *arguments],
-        executable=program or shutil.which("redis-server") or shutil.which("redis-check-rdb"),
+        executable=program or debian_redis(),
         stdout=subprocess.DEVNULL,
         preexec_fn=die_with_parent,
     )

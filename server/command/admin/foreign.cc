@@ -85,6 +85,12 @@ void failover(LocalContext& context) {
 
 // BGREWRITEAOF requests a snapshot, which lets the Raft log (Redis's AOF here) be compacted.
 void bgrewriteaof(LocalContext& context) {
+  // A backup job would go on to copy files that contain no data.
+  if (const RedisDump* dump = context.host.persistence.dump(); dump && dump->is_append_only()) {
+    return context.reply.error(
+        "ERR RaftKV writes append-only files only when it stops; for a backup, use BGSAVE and copy "
+        "the dump");
+  }
   const SnapshotStatus status = context.host.persistence.snapshot_status();
   if (status.in_progress || status.requested) {
     return context.reply.error("ERR Background append only file rewriting already in progress");
@@ -143,7 +149,8 @@ std::span<const CommandSpec> compatibility_commands() {
        .summary = "Takes a snapshot so that the log can be compacted.",
        .since = "1.0.0",
        .complexity = "O(1)",
-       .remark = "Same as `BGSAVE`."},
+       .remark = "Takes a snapshot, like `BGSAVE`. Fails on a node that has replaced a Redis with "
+                 "`appendonly yes`."},
       {.name = "lolwut",
        .arity = -1,
        .flags = kReadonly | kFast,

@@ -1,4 +1,4 @@
-// BGSAVE, SAVE, LASTSAVE: a node's own snapshots, which correspond to Redis's RDB files.
+// BGSAVE, SAVE, LASTSAVE: a node's own snapshots, and its dump if it has replaced Redis.
 
 #include "server/command/core/doc_args.h"
 #include "server/command/core/host.h"
@@ -15,13 +15,14 @@ void bgsave(LocalContext& context) {
   if (options.size() > 1 || (!options.empty() && !same_word(options[0], "schedule"))) {
     return context.reply.error(kSyntaxError);
   }
-  const SnapshotStatus status = context.host.persistence.snapshot_status();
+  const SnapshotStatus status = context.host.persistence.save_status();
   if (status.in_progress || status.requested) {
     return context.reply.error("ERR Background save already in progress");
   }
-  if (context.host.persistence.request_snapshot())
-    return context.reply.simple("Background saving started");
-  context.reply.error("ERR this node has nothing to save yet");
+  if (!context.host.persistence.request_snapshot())
+    return context.reply.error("ERR this node has nothing to save yet");
+  if (RedisDump* dump = context.host.persistence.dump()) dump->request();
+  context.reply.simple("Background saving started");
 }
 
 void lastsave(LocalContext& context) {
@@ -46,7 +47,8 @@ std::span<const CommandSpec> save_commands() {
        .arguments = kBgsaveArguments,
        .remark = "Runs on the node that receives the command, whether or not it is the leader. "
                  "`SCHEDULE` has no effect. If nothing has changed since the latest snapshot, "
-                 "no new snapshot is written, but the save is reported as successful."},
+                 "no new snapshot is written, but the save is reported as successful. "
+                 "A node that has replaced Redis also writes `dbfilename`."},
       {.name = "save",
        .arity = 1,
        .flags = kAdmin | kNoScript | kNoAsyncLoading | kNoMulti,
@@ -59,7 +61,8 @@ std::span<const CommandSpec> save_commands() {
        .remark = "Runs on the node that receives the command, whether or not it is the leader. "
                  "Blocks only the calling connection. Returns `OK` once the "
                  "snapshot is safely on disk, or an error if it could not be saved. "
-                 "The snapshot includes all writes that the node applied before the call."},
+                 "The snapshot includes all writes that the node applied before the call. "
+                 "A node that has replaced Redis also writes `dbfilename`."},
       {.name = "lastsave",
        .arity = 1,
        .flags = kLoading | kStale | kFast | kAdmin,
@@ -70,7 +73,7 @@ std::span<const CommandSpec> save_commands() {
        .since = "1.0.0",
        .complexity = "O(1)",
        .remark = "Returns the node's start time if no snapshot has been taken since startup, "
-                 "as in Redis.",
+                 "as in Redis. On a node that has replaced Redis, it describes `dbfilename`.",
        .tips = "nondeterministic_output"},
   };
   return kCommands;

@@ -76,6 +76,7 @@ void shutdown(LocalContext& context) {
   if (in.failed()) return context.reply.error(in.error());
   if (refuse_at_standalone_port(context, "SHUTDOWN")) return;
   context.client.close_after_reply = true;
+  if (RedisDump* dump = context.host.persistence.dump(); dump && save) dump->request_at_shutdown();
   context.host.node.request_shutdown(/*may_save=*/!nosave);
 }
 

@@ -8,6 +8,7 @@
 
 #include "server/command/args/glob.h"
 #include "server/command/config/one_node.h"
+#include "server/command/config/save_points.h"
 #include "server/command/config/shared_setting.h"
 #include "server/command/core/doc_args.h"
 #include "server/command/core/local_text.h"
@@ -80,17 +81,8 @@ std::string reported_value(const Host& host, const ClientState& client, const Se
   return setting.value;
 }
 
-// True for pairs of seconds and changes.
-bool is_save_schedule(std::string_view value) {
-  size_t count = 0;
-  for (const auto word : std::views::split(value, ' ')) {
-    const int64_t least = count++ % 2 == 0 ? 1 : 0;
-    if (parse_integer(std::string_view(word)).value_or(-1) < least) return false;
-  }
-  return count % 2 == 0;
-}
-
-// Programs turn durability or defragmentation off, to save time. That succeeds without effect.
+// Programs turn durability or defragmentation off, to save time. That succeeds, but affects
+// only Redis's files, on a node that has replaced Redis.
 // Returns Redis's reason if `value` is not valid for such a setting, and nothing for any other one.
 std::optional<std::string_view> check_ignored_setting(std::string_view name,
                                                       std::string_view value) {
@@ -104,7 +96,7 @@ std::optional<std::string_view> check_ignored_setting(std::string_view name,
                : "argument(s) must be one of the following: everysec, always, no";
   }
   if (name != "save") return std::nullopt;
-  return is_save_schedule(value) ? "" : "Invalid save parameters";
+  return parse_save_points(value) ? "" : "Invalid save parameters";
 }
 
 // The changes that a CONFIG SET asks for, or the error. Nothing is changed before all is checked.
@@ -126,7 +118,7 @@ Result<std::vector<SettingChange>> plan_changes(const Host& host, const ClientSt
     }
     if (const auto problem = check_ignored_setting(name, pairs[i + 1])) {
       if (!problem->empty()) return std::unexpected(config_set_failure(name, *problem));
-      continue;
+      if (!setting->writable) continue;
     }
     // Tools set the values that they need. That succeeds if the setting has this value already.
     if (!setting->writable && !same_word(reported_value(host, client, *setting), pairs[i + 1])) {

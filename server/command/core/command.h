@@ -374,6 +374,7 @@ struct CommandSpec {
   CommandId id = kNoCommandId;
   const CommandSpec* container = nullptr;  // of a subcommand
   bool may_cross_slots = false;            // a call may have several keys, or error_with_shards
+  bool disabled = false;                   // see CommandTable::disable()
 
   bool is_write() const { return flags & (kWrite | kHiddenWrite); }
   bool runs_script() const { return flags & kRunsScript; }
@@ -397,10 +398,13 @@ std::span<const CommandSpec> snapshot_commands();    // RAFT.SNAPSHOT
 std::span<const CommandSpec> transaction_commands();  // MULTI EXEC DISCARD WATCH UNWATCH WAIT
 std::span<const CommandSpec> once_commands();         // RAFT.SESSION RAFT.ONCE: kStateMachine
 
-// The table of all commands; immutable after the first use.
+// The table of all commands; immutable once the server has started.
 class CommandTable {
  public:
   static const CommandTable& instance();
+  // Makes a top-level command unknown to clients and their scripts. find() and resolve() still
+  // return it, because the log may contain it. Call this before any other thread uses the table.
+  static void disable(std::string_view name);
 
   // Finds a top-level command or a container ("client") by its name, ignoring case. Null if there
   // is none.
@@ -425,7 +429,7 @@ class CommandTable {
  private:
   CommandTable();
   struct Impl;
-  const Impl* impl_;  // lives as long as the process
+  Impl* impl_;  // lives as long as the process
 };
 
 // The subcommand of that name, in any case. Null if there is none.

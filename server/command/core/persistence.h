@@ -81,6 +81,25 @@ struct LogPart {
   std::string records{};  // see storage/archive/segment.h
 };
 
+// The dump (dump.rdb) of a node that has replaced Redis. Main thread only.
+class RedisDump {
+ public:
+  // Asks for a dump of the current data. Returns the argument for outcome().
+  virtual uint64_t request() = 0;
+  // Nothing until that request has been served.
+  virtual std::optional<Result<>> outcome(uint64_t request) const = 0;
+  // Asks for a dump when the node stops, even if there are no save points.
+  virtual void request_at_shutdown() = 0;
+  // Like the status of snapshots, but the times, the counts and the error are those of dumps.
+  virtual SnapshotStatus status() const = 0;
+  virtual uint64_t unsaved_writes() const = 0;
+  // True if the node also writes append-only files, which it does only when it stops.
+  virtual bool is_append_only() const = 0;
+
+ protected:
+  ~RedisDump() = default;
+};
+
 // Main thread only. The defaults are those of a node without files, as in the simulator.
 class Persistence {
  public:
@@ -95,6 +114,10 @@ class Persistence {
   virtual std::optional<LoadStatus> load_progress() const { return std::nullopt; }
   // False if the node has no dataset to save.
   virtual bool request_snapshot() { return false; }
+  // Null unless this node currently writes a dump.
+  virtual RedisDump* dump() { return nullptr; }
+  // What BGSAVE, LASTSAVE and INFO report on.
+  SnapshotStatus save_status() { return dump() != nullptr ? dump()->status() : snapshot_status(); }
 
   // The file of the newest snapshot, or why it can't be read: a text without an error code.
   virtual Result<SnapshotFileInfo> snapshot_file() { return {}; }

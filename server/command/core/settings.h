@@ -59,6 +59,8 @@ class Settings {
     return matching([](std::string_view) { return true; });
   }
   virtual NumericSettings numbers() const = 0;
+  // The absolute path of the redis.conf; empty if there is none.
+  virtual std::string redis_config_file() const { return ""; }
   // Makes all changes or none. Only the result of all changes must be free of conflicts.
   virtual std::expected<void, SettingError> change(std::span<const SettingChange> changes) = 0;
   // Writes the settings that were changed by change() into the configuration file.

@@ -60,11 +60,14 @@ void write_loading(const Host& host, InfoText& text) {
 
 // Snapshots correspond to Redis's RDB files.
 void write_saves(const Host& host, InfoText& text) {
-  const SnapshotStatus status = host.persistence.snapshot_status();
+  const SnapshotStatus status = host.persistence.save_status();
+  const RedisDump* const dump = host.persistence.dump();
   const bool attempted = status.saves + status.failures > 0;
   text.field("rdb_changes_since_last_save",
-             host.dataset.applied_index() -
-                 std::min(host.dataset.applied_index(), host.persistence.snapshot_index()));
+             dump != nullptr
+                 ? dump->unsaved_writes()
+                 : host.dataset.applied_index() -
+                       std::min(host.dataset.applied_index(), host.persistence.snapshot_index()));
   text.field("rdb_bgsave_in_progress", status.in_progress || status.requested ? 1 : 0);
   text.field("rdb_last_save_time", last_save_s(host));
   text.field("rdb_last_bgsave_status", status.error.empty() ? "ok" : "err");
@@ -84,7 +87,7 @@ void write_saves(const Host& host, InfoText& text) {
 }  // namespace
 
 uint64_t last_save_s(const Host& host) {
-  const uint64_t saved_us = host.persistence.snapshot_status().saved_wall_us;
+  const uint64_t saved_us = host.persistence.save_status().saved_wall_us;
   if (saved_us != 0) return saved_us / 1'000'000;
   const uint64_t uptime_us = host.node.monotonic_us() - host.node.started_monotonic_us();
   return (host.node.wall_us() - std::min(host.node.wall_us(), uptime_us)) / 1'000'000;

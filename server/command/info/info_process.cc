@@ -66,7 +66,7 @@ void write_info_server(const InfoSource& source, InfoText& text) {
   text.field("uptime_in_days", uptime_s / 86'400);
   static const std::string executable = executable_path();
   text.field("executable", executable);
-  text.field("config_file", "");
+  text.field("config_file", source.host.settings.redis_config_file());
   text.field("io_threads_active", host.settings.numbers().io_threads > 1 ? 1 : 0);
 }
 

@@ -233,6 +233,13 @@ const CommandTable& CommandTable::instance() {
   return table;
 }
 
+void CommandTable::disable(std::string_view name) {
+  const CommandSpec* const command = instance().find(name);
+  if (command == nullptr) return;
+  for (CommandSpec& spec : instance().impl_->specs)
+    spec.disabled |= &spec == command || spec.container == command;
+}
+
 const CommandSpec* CommandTable::find(std::string_view name) const {
   if (name.size() > kNameBytesMax) return nullptr;
   const PackedName packed = pack(name);
@@ -294,10 +301,11 @@ std::string CommandTable::admission_error(Args args, const CommandSpec** spec) c
 
 std::string CommandTable::lookup_error(Args args, const CommandSpec** spec) const {
   *spec = resolve(args);
+  if (*spec && (*spec)->disabled) *spec = nullptr;
   if (*spec && arity_fits(**spec, args.size())) [[likely]]
     return {};
   if (args.empty()) return "ERR empty command";
-  if (!find(args[0])) return unknown_command_error(args);
+  if (!find(args[0]) || find(args[0])->disabled) return unknown_command_error(args);
   if (!*spec) return unknown_subcommand_error(args);
   return std::string("ERR wrong number of arguments for '")
       .append(full_name(**spec))

@@ -26,16 +26,19 @@ bool redirect_stream(int stream, const std::string& path, int flags) {
   return file.valid() && ::dup2(file.get(), stream) >= 0;
 }
 
-bool append_stderr_to(const std::string& path) {
+// A new file gets `mode`, regardless of the stricter umask that protects the data.
+bool append_stderr_to(const std::string& path, unsigned mode = 0600) {
+  const Descriptor created(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode));
+  if (created.valid()) ::fchmod(created.get(), mode);
   return redirect_stream(STDERR_FILENO, path, O_WRONLY | O_APPEND | O_CREAT);
 }
 
 // Redis opens its log for each line, so its logrotate rules rename the file and send no signal.
 // This has its own thread, which is never joined, because the log's file system may hang.
-[[noreturn]] void follow_log_rotation(const std::string& logfile) {
+[[noreturn]] void follow_log_rotation(const std::string& logfile, unsigned mode) {
   while (true) {
     std::this_thread::sleep_for(std::chrono::seconds(1));
-    append_stderr_to(logfile);
+    append_stderr_to(logfile, mode);
   }
 }
 
@@ -49,10 +52,11 @@ void open_closed_standard_streams() {
 
 }  // namespace
 
-Daemon::Daemon(const RedisOptions& redis)
+Daemon::Daemon(const RedisOptions& redis, unsigned umask)
     : detaches_(redis.daemonize && !redis.supervised),
       logs_to_stdout_(redis.used && redis.logfile.empty()),
       logfile_(redis.in_dir(redis.logfile)),
+      log_mode_(0666 & ~umask),
       pidfile_(redis.in_dir(redis.pidfile)) {}
 
 Daemon::~Daemon() {
@@ -64,12 +68,12 @@ Result<> Daemon::start(bool restarted) {
   if (detaches_ && !restarted) RAFTKV_TRY(detach());
   if (logs_to_stdout_) ::dup2(STDOUT_FILENO, STDERR_FILENO);
   if (logfile_.empty()) return {};
-  if (!append_stderr_to(logfile_)) {
+  if (!append_stderr_to(logfile_, log_mode_)) {
     return std::unexpected(
         fmt::format("could not open the logfile {}: {}", logfile_, std::strerror(errno)));
   }
   if (std::error_code unused; std::filesystem::is_regular_file(logfile_, unused)) {
-    std::thread(follow_log_rotation, logfile_).detach();
+    std::thread(follow_log_rotation, logfile_, log_mode_).detach();
   }
   return {};
 }

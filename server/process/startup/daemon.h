@@ -11,7 +11,8 @@ namespace raftkv::server {
 
 class Daemon {
  public:
-  explicit Daemon(const RedisOptions& redis);
+  // `umask` applies to a new logfile.
+  Daemon(const RedisOptions& redis, unsigned umask);
   ~Daemon();  // removes the PID file
 
   // Call this before any thread starts. With `daemonize`, it returns only in a child process. The
@@ -28,6 +29,7 @@ class Daemon {
   const bool detaches_;
   const bool logs_to_stdout_;
   const std::string logfile_;
+  const unsigned log_mode_;
   const std::string pidfile_;
   Descriptor parent_;  // a pipe to the parent that waits for started()
   bool wrote_pidfile_ = false;

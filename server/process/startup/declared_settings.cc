@@ -17,6 +17,7 @@ namespace raftkv::server {
 namespace {
 
 constexpr char kDeclaredNamesFile[] = "/.declared";
+constexpr char kExemptUsersFile[] = "/.exempt-users";
 // No entry has this index, so users that are remembered until then stay until finish_start().
 constexpr uint64_t kUntilStartFinishes = UINT64_MAX;
 
@@ -26,7 +27,39 @@ bool needs_upgrade(const StateMachine& state, std::string_view name, std::string
          settings.eviction.policy.cluster_version() > state.cluster_version();
 }
 
+std::optional<std::set<std::string>> read_names(const std::string& path) {
+  std::ifstream file(path);
+  if (!file) return std::nullopt;
+  std::set<std::string> names;
+  for (std::string name; std::getline(file, name);) names.insert(name);
+  return names;
+}
+
+// A failure is not fatal, because a node with a full disk must still serve reads.
+void write_names(const std::string& path, const std::set<std::string>& names) {
+  const auto written = storage::replace_file(path, fmt::format("{}", fmt::join(names, "\n")));
+  LOG_IF(WARNING, !written) << written.error();
+}
+
+// The parser adds `default` if there is no line for it, so the names are taken from the text.
+std::vector<std::string> user_names_in(std::string_view acl_text) {
+  std::vector<std::string> names;
+  for (const std::string_view line : split_words(acl_text, "\n")) {
+    const auto words = split_words(line, " \t\r");
+    if (words.size() > 1 && words[0] == "user") names.emplace_back(words[1]);
+  }
+  return names;
+}
+
 }  // namespace
+
+void end_user_exemptions(const std::string& data_dir, std::string_view acl_text) {
+  auto exempt = read_names(data_dir + kExemptUsersFile);
+  if (!exempt) return;
+  size_t ended = 0;
+  for (const std::string& name : user_names_in(acl_text)) ended += exempt->erase(name);
+  if (ended != 0) write_names(data_dir + kExemptUsersFile, *exempt);
+}
 
 Result<> DeclaredSettings::start() {
   starts_alone_ = replica_->members().all().size() == 1 && config_.replica.shard == 1;
@@ -38,14 +71,13 @@ Result<> DeclaredSettings::start() {
   RAFTKV_TRY(read_users());
   for (const auto& [name, value] : config_.given.cluster_wide()) declared_.insert(name);
   Names all = declared_;
-  size_t recorded = 0;
-  std::ifstream file(config_.data_dir + kDeclaredNamesFile);
-  for (std::string name; std::getline(file, name); ++recorded) {
+  const Names recorded = read_names(config_.data_dir + kDeclaredNamesFile).value_or(Names());
+  for (const std::string& name : recorded) {
     if (all.insert(name).second) deleted_.insert(name);
   }
-  if (all.size() != recorded) write_names(all);
+  if (all != recorded) write_names(config_.data_dir + kDeclaredNamesFile, all);
   // Clients can log in while the data is loading, long before this node can write to its log.
-  overrides_users_ = declares_password_ || !acl_text_.empty() || !deleted_.empty();
+  overrides_users_ = declares_password_ || has_acl_file_ || !acl_text_.empty() || !deleted_.empty();
   if (overrides_users_) override_users(replica_->state().users().in_force());
   return {};
 }
@@ -54,27 +86,37 @@ Result<> DeclaredSettings::start() {
 // users, as documented in docs/operating/security.md.
 Result<> DeclaredSettings::read_users() {
   const GivenSettings& given = config_.given;
-  const bool like_redis =
-      has_redis_style_directory(config_) && (given.redis().used || given.file().empty());
-  declares_password_ = !config_.requirepass.empty() && (like_redis || given.file().empty());
+  like_redis_ = has_redis_style_directory(config_) && (given.redis().used || given.file().empty());
+  declares_password_ = !config_.requirepass.empty() && (like_redis_ || given.file().empty());
   acl_text_ = given.redis().users;
-  if (like_redis && !config_.acl_file.empty())
+  has_acl_file_ = like_redis_ && !config_.acl_file.empty();
+  if (has_acl_file_) {
     acl_text_ = RAFTKV_TRY(read_acl_text(config_.acl_file));
+    exempt_ = read_names(config_.data_dir + kExemptUsersFile);
+  }
   const auto users = acl::parse_acl_file(acl_text_, [](std::string_view) { return 0; });
   if (!users) return wrong(fmt::format("--aclfile={}, {}", config_.acl_file, users.error().text));
-  // The parser adds `default` if there is no line for it, so the names are taken from the text.
-  for (const std::string_view line : split_words(acl_text_, "\n")) {
-    const auto words = split_words(line, " \t\r");
-    if (words.size() > 1 && words[0] == "user") declared_.insert(fmt::format("user {}", words[1]));
-  }
+  for (const std::string& name : user_names_in(acl_text_)) declared_.insert("user " + name);
   return {};
 }
 
-// A failure is not fatal, because a node with a full disk must still serve reads.
-void DeclaredSettings::write_names(const Names& names) const {
-  const auto written = storage::replace_file(config_.data_dir + kDeclaredNamesFile,
-                                             fmt::format("{}", fmt::join(names, "\n")));
-  LOG_IF(WARNING, !written) << written.error();
+// For a stored user that the configuration does not declare.
+bool DeclaredSettings::is_deleted(const std::string& user) const {
+  if (deleted_.contains("user " + user)) return true;
+  return exempt_ && user != acl::kDefaultUser && !exempt_->contains(user);
+}
+
+// Call this after the declarations are executed, and before any client's change of users.
+void DeclaredSettings::record_exempt_users() const {
+  Names exempt;
+  for (const auto& [name, user] : replica_->state().users().executed().all()) {
+    if (name != acl::kDefaultUser && !declared_.contains("user " + name)) exempt.insert(name);
+  }
+  if (exempt != exempt_) write_names(config_.data_dir + kExemptUsersFile, exempt);
+  LOG_IF(WARNING, !exempt.empty()) << fmt::format(
+      "these users can log in, although they are not in {}: {}. Run ACL SAVE to add them to the "
+      "file, or ACL LOAD to delete them",
+      config_.acl_file, fmt::join(exempt, ", "));
 }
 
 DeclaredSettings::Command DeclaredSettings::plan_settings() const {
@@ -113,9 +155,13 @@ DeclaredSettings::Command DeclaredSettings::override_users(acl::UserSet stored) 
   std::erase_if(wanted,
                 [&](const auto& each) { return !declared_.contains("user " + each.first); });
   for (const auto& [name, user] : stored.all()) {
-    if (deleted_.contains("user " + name) && users.initial().find(name) == nullptr)
-      wanted.emplace(name, nullptr);
+    // The default user cannot be deleted, and returns to its initial rules instead.
+    const acl::UserRef initial = users.initial().find(name);
+    if (is_deleted(name) && (initial == nullptr || like_redis_)) wanted.emplace(name, initial);
   }
+  // Declared users are always logged, so that nodes which are added later have them, too.
+  const bool logs_all = stored.changes == 0 && !acl_text_.empty();
+  if (logs_all) wanted = stored.all();
   if (declares_password_) {
     // The node's own password applies to a default user that has none (acl::Accounts).
     constexpr std::string_view kRules[] = {"nopass"};
@@ -127,7 +173,8 @@ DeclaredSettings::Command DeclaredSettings::override_users(acl::UserSet stored) 
   for (const auto& [name, user] : wanted) {
     const acl::UserRef known = stored.find(name);
     const std::string rules = user != nullptr ? user->encode() : "";
-    if (stored.changes == 0 || (known != nullptr && known->encode() == rules)) continue;
+    if (!logs_all && (stored.changes == 0 || (known != nullptr && known->encode() == rules)))
+      continue;
     command.insert(command.end(), {name, rules});
     stored.put(name, user);
   }
@@ -150,7 +197,8 @@ bool DeclaredSettings::apply() {
   const bool sharded = config_.replica.shard != 1 || state.shard().checks_slots();
   if (starts_alone_) {
     const bool committed = executed_at_ && state.databases().undo().is_committed(*executed_at_);
-    if (committed && !deleted_.empty()) write_names(declared_);
+    if (committed && !deleted_.empty())
+      write_names(config_.data_dir + kDeclaredNamesFile, declared_);
     // The stored users are outdated until the log has been replayed.
     const bool replayed = state.applied_index() >= last_index_at_start_;
     if (committed || (replayed && (sharded || replica_->members().all().size() != 1)))
@@ -166,8 +214,12 @@ bool DeclaredSettings::apply() {
   if (consensus.ports().disk_full()) return false;
   attempted_term_ = consensus.leading_term();
   if (!starts_alone_ && state.has_committed_writes()) return false;
-  LOG_IF(INFO, !user_change_.empty()) << "updating the stored users to match the configuration";
+  for (size_t i = 2; i < user_change_.size(); i += 2) {
+    LOG(INFO) << (user_change_[i + 1].empty() ? "deleting" : "storing") << " the user "
+              << user_change_[i] << " to match the configuration";
+  }
   execute(user_change_);
+  if (starts_alone_ && has_acl_file_) record_exempt_users();
   execute(plan_settings());
   executed_at_ = state.databases().undo().position();
   return true;
@@ -184,6 +236,9 @@ void DeclaredSettings::finish_start() {
 
 void DeclaredSettings::warn_about_stored_users() const {
   const acl::UserSet& users = replica_->state().users().in_force();
+  LOG_IF(WARNING, users.changes == 0 && !config_.given.redis().users.empty())
+      << "the 'user' directives apply only to this node; to store these users on all nodes, run "
+         "'ACL SETUSER default' while this node is the leader";
   if (users.changes == 0) return;
   const bool applied = executed_at_ && !acl_text_.empty();
   LOG_IF(INFO, !applied && !config_.acl_file.empty())

@@ -4,6 +4,8 @@
 //
 // A single node does the same with the users and the password of a Redis configuration. It lists
 // the names of all that it declares in DATA_DIR/.declared, to notice when a line has been deleted.
+// An aclfile is the complete list of users, except for those that the node already had when that
+// rule first applied to it, which DATA_DIR/.exempt-users lists.
 // Main thread, without the consensus lock.
 #pragma once
 
@@ -12,12 +14,16 @@
 #include <string>
 #include <vector>
 
+#include <string_view>
 #include "server/command/acl/users.h"
 #include "server/process/loop/event_reporter.h"
 #include "server/replica/replica_views.h"
 #include "server/settings/config.h"
 
 namespace raftkv::server {
+
+// From now on, the users in this text of the aclfile are deleted with their lines. Blocks.
+void end_user_exemptions(const std::string& data_dir, std::string_view acl_text);
 
 class DeclaredSettings {
  public:
@@ -38,7 +44,8 @@ class DeclaredSettings {
   using Command = std::vector<std::string>;  // as in the log; empty if nothing has to change
 
   Result<> read_users();
-  void write_names(const Names& names) const;
+  bool is_deleted(const std::string& user) const;
+  void record_exempt_users() const;
   Command plan_settings() const;
   Command override_users(acl::UserSet stored);
   void execute(const Command& command);
@@ -53,6 +60,9 @@ class DeclaredSettings {
   bool declares_password_ = false;
   Names declared_;
   Names deleted_;  // declared at an earlier start, but not at this one
+  bool like_redis_ = false;
+  bool has_acl_file_ = false;
+  std::optional<Names> exempt_;  // nothing: all stored users are exempt
 
   bool starts_alone_ = false;  // until the declarations are committed, or another member is seen
   raft::Index last_index_at_start_ = 0;

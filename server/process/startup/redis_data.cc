@@ -2,135 +2,400 @@
 
 #include <fmt/format.h>
 #include <glog/logging.h>
-#include <sys/socket.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <filesystem>
+#include <fstream>
+#include <iterator>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
 
-#include "base/descriptor.h"
 #include "base/settings_text.h"
+#include "raft/codec.h"
+#include "server/auth/user_files.h"
+#include "server/command/info/process_memory.h"
+#include "server/process/node_storage.h"
+#include "server/process/startup/redis_limits.h"
+#include "server/recovery/aof_reader.h"
+#include "server/recovery/dump_reader.h"
+#include "server/recovery/start_decision.h"
+#include "server/replica/format/payload.h"
+#include "server/settings/machine_memory.h"
+#include "storage/disk/file_error.h"
 #include "storage/disk/replace_file.h"
+#include "storage/disk/sync_directory.h"
 #include "storage/log/identity.h"
+#include "storage/log/rocksdb/log_view.h"
 
 namespace raftkv::server {
 namespace {
 
-constexpr char kImportRecordSuffix[] = ".imported";
-// Exists from a first start with a busy default port until a start that finds the port free. It
-// contains the modification time that the RDB file had at first.
+// The operator answers a refusal by creating one of these. Unlike a flag, a file needs no change to
+// a service unit or a container, and applies to only one start.
+constexpr char kImportChoice[] = "/.import-redis-files";
+constexpr char kKeepChoice[] = "/.keep-own-data";
+// Has the node's users while its data is being replaced.
+constexpr char kUsersDuringImport[] = "/.users-during-import";
+// Release 1.2 wrote the dump's modification time here if Redis was running at the first start.
 constexpr char kBusyPortRecord[] = "/.port-was-busy";
 
-// A file that cannot be examined, or a dangling link, must not be taken for an absent file.
-bool may_exist(const std::string& path) {
+std::string shell_word(const std::string& path) {
   std::error_code unused;
-  return std::filesystem::symlink_status(path, unused).type() !=
-         std::filesystem::file_type::not_found;
-}
-
-// The append-only directory of Redis 7 and later, or the single file of earlier versions, or "".
-std::string find_append_only_data(const RedisOptions& redis) {
-  for (const std::string& name : {redis.appenddirname, redis.appendfilename}) {
-    std::string path = redis.in_dir(name);
-    std::error_code unused;
-    if (may_exist(path) && !std::filesystem::is_empty(path, unused)) return path;
+  std::string word;
+  for (const char c : std::filesystem::absolute(path, unused).lexically_normal().string()) {
+    if (std::string_view(" \t\"'\\$`&|;<>()*?[]{}!").contains(c)) word += '\\';
+    word += c;
   }
-  return "";
+  return word;
 }
 
-bool is_default_port_busy(const Config& config) {
-  return std::ranges::any_of(config.redis.default_listeners, [](const ListenRequest& request) {
-    const auto address = listen_address(request);
-    if (!address) return false;
-    const Descriptor probe(::socket(address->ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0));
-    const int on = 1;
-    ::setsockopt(probe.get(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
-    return ::bind(probe.get(), reinterpret_cast<const sockaddr*>(&*address), sizeof *address) !=
-               0 &&
-           errno == EADDRINUSE;
-  });
+// Sets what the log after `index` shows. Unlike the record, the log is also current after a crash,
+// and after an earlier release has run.
+void examine_log(const std::string& data_dir, raft::Index index, StartFacts& facts) {
+  const auto log = storage::LogView::open(data_dir + "/log");
+  facts.has_unsaved_writes = !log || (*log)->first() > index + 1;
+  if (!log || (*log)->last() <= index) return;
+  const auto read =
+      (*log)->read(std::max(index + 1, (*log)->first()), [&](const raft::Entry& entry) {
+        if (!entry.payload) return true;
+        if (entry.kind == raft::EntryKind::kMembership) {
+          const auto members = raft::decode_membership(*entry.payload);
+          if (!members || members->contexts.size() > 1) facts.node = StartFacts::Node::kClustered;
+        } else if (entry.kind == raft::EntryKind::kCommands) {
+          for_each_command(*entry.payload, [&](const CommandSpec& spec, Args, uint32_t) {
+            if (spec.concerns_shards()) facts.node = StartFacts::Node::kClustered;
+            facts.has_unsaved_writes |=
+                spec.data != nullptr || spec.wrapped_at != nullptr || spec.concerns_libraries();
+          });
+        }
+        return true;
+      });
+  facts.has_unsaved_writes |= !read;
 }
 
-std::string dump_path(const Config& config) {
-  return config.given.redis().in_dir(config.given.redis().dbfilename);
+StartFacts::File classify_file(const std::string& print, const KnownVersions& known) {
+  using enum StartFacts::File;
+  if (print.empty()) return kAbsent;
+  return known.is_own(print) || print == known.seen ? kKnown : kChanged;
 }
 
-std::string modification_time(const std::string& path) {
-  std::error_code unused;
-  return std::to_string(std::filesystem::last_write_time(path, unused).time_since_epoch().count());
-}
+// One start's view of the data directory and of Redis's files.
+class RedisAdoption {
+ public:
+  RedisAdoption(const Config& config, ImportRdbOptions options, RedisFiles files)
+      : config_(config), options_(std::move(options)), files_(std::move(files)) {}
 
-// A busy default port must not prevent a start, because any program may hold it. If that program
-// was the Redis to be replaced, this node must not take over its clients with outdated data.
-Result<> check_for_final_dump(const Config& config) {
-  const std::string record = config.data_dir + kBusyPortRecord;
-  if (!may_exist(record) || is_default_port_busy(config)) return {};
-  const std::string dump = dump_path(config);
-  if (may_exist(dump) && settings_text::read(record).value_or("") != modification_time(dump)) {
-    return wrong(fmt::format(
-        "{0} has data that this node lacks, because Redis was still running when the node first "
-        "started. To import the file, run 'mv {1} {1}.old; rm -f {0}{2}'. To keep this node's data "
-        "instead, run 'rm {3}'",
-        dump, config.data_dir, kImportRecordSuffix, record));
-  }
-  ::unlink(record.c_str());
+  // Decides, and loads the file to import. Fails if the start is refused.
+  Result<> plan(bool only_checks, const std::function<void()>& on_import);
+  Result<> carry_out();
+
+ private:
+  using Action = StartDecision::Action;
+  using Node = StartFacts::Node;
+  using File = StartFacts::File;
+
+  bool has_data() const { return identity_.has_cluster() && !identity_.import_pending; }
+  std::string own_path(const char* name) const { return config_.data_dir + name; }
+  std::string subject() const { return decision_.concerns_aof ? files_.aof_path() : paths_.dump; }
+  Result<> read_identity();
+  Node classify_node() const;
+  void gather_facts(bool only_checks);
+  Result<> load(bool only_checks);
+  std::unexpected<Error> refusal() const;
+  std::string reason_for_refusal() const;
+  Result<> carry_users_over();
+  Result<> import();
+  void learn_rdb_version();
+  void accept_files();
+  void warn_about_unloaded_files() const;
+  Result<> remove_temporary_files() const;
+
+  const Config& config_;
+  ImportRdbOptions options_;
+  RedisFiles files_;
+  const RedisPaths& paths_ = files_.paths();
+  RedisFileRecord& record_ = files_.record();
+  const std::string dump_print_ = files_.dump_fingerprint();
+  const std::string aof_print_ = files_.aof_fingerprint();
+  storage::Identity identity_;
+  StartFacts facts_;
+  StartDecision decision_;
+  std::unique_ptr<Dump> loaded_;
+  Error load_error_;
+};
+
+// Also updates the record if an import has finished, in this process or just before a crash.
+Result<> RedisAdoption::read_identity() {
+  const auto identity = RAFTKV_TRY(storage::peek_identity(config_.data_dir));
+  identity_ = identity.value_or(storage::Identity());
+  if (!has_data()) return {};
+  const std::string prints = std::exchange(record_.importing, "");
+  if (prints.empty() || prints != identity_.import_digest) return {};
+  if (prints.contains("dump:" + dump_print_ + ",")) record_.dump.accept(dump_print_);
+  if (prints.contains("aof:" + aof_print_ + ",")) record_.aof.accept(aof_print_);
+  record_.saved = {identity_.shard_id, 1};
+  files_.remember_dump_time();
   return {};
 }
 
-// Explains why a single node, whose command line may have been meant for Redis, does not replace
-// it.
-void explain_native_start(const Config& config) {
-  const GivenSettings& given = config.given;
-  if (given.has("cluster") || config.may_join() || config.replica.shard != 1) return;
-  const bool own_directory = given.has("data_dir");
-  if (own_directory && !given.redis().used) return;
-  LOG_IF(INFO, !own_directory && !given.has("standalone_listen"))
-      << "port 6379 is not opened by default, because the command line has RaftKV's own flags; to "
-         "open it, add '--port 6379'";
-  const std::string dump = dump_path(config);
-  const auto identity = storage::peek_identity(config.data_dir).value_or(std::nullopt);
-  if (!may_exist(dump) || (identity && !identity->import_digest.empty())) return;
-  LOG(WARNING) << fmt::format(
-      "{0} is not loaded, because the node was started with {1}. To replace the node's data with "
-      "that file, stop the node, move {2} elsewhere, and add --import_rdb={0}",
-      dump, own_directory ? "--data_dir" : "RaftKV's own flags", config.data_dir);
+StartFacts::Node RedisAdoption::classify_node() const {
+  if (!config_.redis.adopts_data) return Node::kClustered;
+  if (!has_data())
+    return record_.importing.empty() && may_exist(paths_.import_marker()) ? Node::kLost
+                                                                          : Node::kNew;
+  if (record_.clustered) return Node::kClustered;
+  if (may_exist(paths_.record())) return Node::kSingle;
+  const auto first_time = settings_text::read(own_path(kBusyPortRecord));
+  return first_time && *first_time != std::to_string(modification_time(paths_.dump))
+             ? Node::kSingle
+             : Node::kUntracked;
+}
+
+void RedisAdoption::gather_facts(bool only_checks) {
+  facts_ = {
+      .node = classify_node(),
+      .appendonly = config_.given.redis().appendonly,
+      .dump = classify_file(dump_print_, record_.dump),
+      .aof = classify_file(aof_print_, record_.aof),
+      .aof_is_in_use = !only_checks && files_.aof_is_in_use(),
+      .default_port_is_busy = !only_checks && is_any_port_busy(config_.redis.default_listeners)};
+  if (facts_.dump == File::kKnown && files_.dump_was_rewritten()) facts_.dump = File::kChanged;
+  if (facts_.aof == File::kChanged && aof_print_ == record_.skipped_aof)
+    facts_.aof = File::kSkipped;
+  if (files_.aof_is_placeholder()) facts_.aof = File::kPlaceholder;
+  if (may_exist(own_path(kImportChoice))) facts_.choice = StartFacts::Choice::kImport;
+  // With --import_rdb, the operator has already chosen another file.
+  if (may_exist(own_path(kKeepChoice)) || !options_.file.empty())
+    facts_.choice = StartFacts::Choice::kKeep;
+  if (!has_data() || decide_start(facts_).action <= Action::kServeAndPostpone) return;
+  examine_log(config_.data_dir,
+              record_.saved.shard_id == identity_.shard_id ? record_.saved.index : 0, facts_);
+}
+
+Result<> RedisAdoption::load(bool only_checks) {
+  // A single founder need not agree on the seed with anyone, so the file is read only once.
+  loaded_ = std::make_unique<Dump>(data::Databases(config_.replica.hash_seed, options_.databases));
+  const ImportLimit limit = import_limit(config_);
+  loaded_->bytes_max = limit.bytes;
+  loaded_->too_large = limit.exceeded;
+  // A check must leave the memory to the Redis that is still running.
+  if (only_checks) loaded_->kept_bytes_max = usable_memory() / 16;
+  options_.file = subject();
+  if (!decision_.concerns_aof) {
+    RAFTKV_TRY(read_redis_rdb(options_, /*is_preamble=*/false, *loaded_));
+    return check_shard_of(*loaded_, options_);
+  }
+  const auto parts = RAFTKV_TRY(files_.aof_parts());
+  return read_append_only_files(parts, options_, config_.given.redis().aof_load_truncated,
+                                *loaded_);
+}
+
+Result<> RedisAdoption::plan(bool only_checks, const std::function<void()>& on_import) {
+  RAFTKV_TRY(read_identity());
+  if (!has_data()) RAFTKV_TRY(check_tmpfs(config_));
+  gather_facts(only_checks);
+  decision_ = decide_start(facts_);
+  if (decision_.action == Action::kImport) {
+    on_import();
+    if (const auto loaded = load(only_checks); !loaded) {
+      load_error_ = loaded.error();
+      facts_.content = StartFacts::Content::kUnusable;
+    } else if (loaded_->databases.size() + loaded_->dropped_bytes == 0) {
+      facts_.content = StartFacts::Content::kEmpty;
+    }
+    decision_ = decide_start(facts_);
+  }
+  if (decision_.refuses()) return refusal();
+  if (!options_.check_room || (has_data() && loaded_ == nullptr)) return {};
+  // The import's own check would come only after the old data is set aside.
+  std::error_code no_file;
+  const uint64_t bytes = std::filesystem::file_size(paths_.dump, no_file);
+  return check_free_space(
+      may_exist(config_.data_dir) ? config_.data_dir : config_.given.redis().in_dir("."),
+      no_file ? 0 : bytes);
+}
+
+std::unexpected<Error> RedisAdoption::refusal() const {
+  std::string text = reason_for_refusal();
+  if (!has_data() || decision_.action == Action::kRefuseRunningRedis) return wrong(text);
+  if (decision_.action != Action::kRefuseUnusable) {
+    text += fmt::format(". To import the file and set this node's data aside, run 'touch {}'",
+                        shell_word(own_path(kImportChoice)));
+  }
+  return wrong(
+      fmt::format("{}. To keep this node's data, run 'touch {}'. Then start the node again", text,
+                  shell_word(own_path(kKeepChoice))));
+}
+
+std::string RedisAdoption::reason_for_refusal() const {
+  const std::string changed = "another program has written " + subject();
+  switch (decision_.action) {
+    case Action::kRefuseLostDirectory:
+      return fmt::format(
+          "{0} was already imported, but the data directory {1} is missing or incomplete. Restore "
+          "that directory, which has all later writes. Otherwise, delete {2} to import the file "
+          "again, or move {0} elsewhere to start without data",
+          subject(), config_.data_dir, paths_.import_marker());
+    case Action::kRefusePlaceholder:
+      return fmt::format(
+          "{} has no data, because it belongs to a RaftKV node that is running or has crashed. "
+          "Restore "
+          "that node's data directory as {}, or give each instance its own appendfilename. To "
+          "start from {} instead, run 'rm {}'",
+          subject(), config_.data_dir, paths_.dump, shell_word(subject()));
+    case Action::kRefuseUnknownAppendonly:
+      return subject() +
+             " exists, but appendonly is not set. Add '--appendonly yes' to import it, or "
+             "'--appendonly no' to start without data";
+    case Action::kRefuseRunningRedis:
+      return subject() + " belongs to a Redis that is still running; stop that server first";
+    case Action::kRefuseEmpty:
+      return changed + ", but the file has no keys";
+    case Action::kRefuseUnsavedWrites:
+      return changed + ", but this node has writes that it has never saved in Redis's files";
+    case Action::kRefuseSkippedAof:
+      return subject() + " may be outdated, because this node has run with appendonly disabled";
+    case Action::kRefuseDumpBesideAof:
+      return changed + ", which Redis would ignore because appendonly is enabled";
+    default:
+      return "could not import Redis's data: " + load_error_.text;
+  }
+}
+
+// Redis's files have no users, and restoring a backup must not remove a password.
+Result<> RedisAdoption::carry_users_over() {
+  const std::string path = own_path(kUsersDuringImport);
+  if (has_data()) {
+    acl::Users stored;
+    RAFTKV_TRY(read_users_at_start(config_.data_dir, "", "", stored));
+    RAFTKV_TRY(storage::replace_file(path, stored.in_force().encode(), 0600));
+  }
+  std::ifstream file(path, std::ios::binary);
+  auto users =
+      RAFTKV_TRY(acl::UserSet::decode(std::string(std::istreambuf_iterator<char>(file), {})));
+  if (users.changes != 0) loaded_->users.restore(std::move(users));
+  return {};
+}
+
+Result<> RedisAdoption::import() {
+  RAFTKV_TRY(carry_users_over());
+  learn_rdb_version();
+  // The random part tells this import from an earlier one of the same files.
+  record_.importing = loaded_->digest =
+      fmt::format("dump:{},aof:{},{:x}", dump_print_, decision_.concerns_aof ? aof_print_ : "",
+                  config_.replica.raft.random_seed);
+  record_.may_lower_maxmemory = true;
+  RAFTKV_TRY(files_.store_record());
+  const std::string folder = RAFTKV_TRY(storage::set_aside(config_.data_dir));
+  if (std::error_code unused; identity_.import_pending) std::filesystem::remove_all(folder, unused);
+  LOG_IF(WARNING, has_data()) << "replacing this node's data with " << subject()
+                              << ". The old data was moved to " << folder
+                              << "; delete that directory once you have verified the new data";
+  options_.loaded = loaded_.get();
+  RAFTKV_TRY(import_rdb(options_));
+  loaded_.reset();
+  // Another thread loads the snapshot, and would not reuse the memory that the import has freed.
+  release_free_memory();
+  return read_identity();
+}
+
+void RedisAdoption::learn_rdb_version() {
+  constexpr unsigned kVersionOfRedis6 = 9;
+  const auto parts = files_.aof_parts();
+  const bool from_aof = decision_.concerns_aof && parts;
+  // The base of the append-only files may be older than the server's last upgrade.
+  unsigned version = std::max(from_aof ? read_rdb_origin(parts->front()).version : 0,
+                              read_rdb_origin(paths_.dump).version);
+  if (version == 0 && from_aof && parts->front() == paths_.single_aof) version = kVersionOfRedis6;
+  if (version != 0) record_.rdb_version = version;
+}
+
+void RedisAdoption::warn_about_unloaded_files() const {
+  const bool has_foreign_aof = facts_.aof == File::kChanged || facts_.aof == File::kSkipped;
+  LOG_IF(WARNING, has_foreign_aof && !config_.redis.appendonly)
+      << files_.aof_path() << " is not loaded, as in Redis, because appendonly is not enabled";
+  LOG_IF(WARNING, decision_.action == Action::kServeAndDisregard)
+      << subject()
+      << " is not loaded, because this node has its own data. The file will be kept under another "
+         "name when the node replaces it";
+  LOG_IF(WARNING, decision_.action == Action::kServeAndPostpone)
+      << subject()
+      << " has changed, but is not loaded, because Redis may still be running on port 6379";
+  const auto change_time = [](const std::string& path) {
+    struct stat file{};
+    ::stat(path.c_str(), &file);
+    return std::pair(file.st_ctim.tv_sec, file.st_ctim.tv_nsec);
+  };
+  LOG_IF(WARNING, decision_.action == Action::kServe && facts_.node == Node::kSingle &&
+                      change_time(paths_.dump) > change_time(paths_.record()))
+      << paths_.dump
+      << " is not loaded, because it is a copy of this node's last dump. To discard any later "
+         "writes, "
+      << "stop the node, restore the file again, and run 'touch "
+      << shell_word(own_path(kImportChoice)) << "'";
+}
+
+// Records that the present files need no further decision.
+void RedisAdoption::accept_files() {
+  if (decision_.action == Action::kServeAndDisregard) {
+    record_.saved = {};
+    if (record_.rdb_version == 0) learn_rdb_version();
+  }
+  record_.dump.accept(dump_print_);
+  if (config_.redis.appendonly) {
+    record_.aof.accept(aof_print_);
+  } else if (facts_.aof == File::kChanged) {
+    record_.skipped_aof = aof_print_;
+  }
+}
+
+// A choice that outlived this start would discard the writes that follow.
+Result<> RedisAdoption::remove_temporary_files() const {
+  for (const char* name : {kImportChoice, kKeepChoice, kUsersDuringImport, kBusyPortRecord}) {
+    const std::string path = own_path(name);
+    if (!may_exist(path)) continue;
+    if (::unlink(path.c_str()) != 0) return storage::file_operation_error("remove", path);
+    RAFTKV_TRY(storage::sync_directory(config_.data_dir));
+  }
+  return {};
+}
+
+Result<> RedisAdoption::carry_out() {
+  // Fails if another process is using the directory.
+  if (identity_.node_id != 0)
+    RAFTKV_TRY(storage::open_existing_directory(config_.data_dir, config_.node_id));
+  if (!record_.importing.empty() && decision_.action != Action::kImport) {
+    return wrong(
+        fmt::format("an import was interrupted, and {} and the append-only files are missing now. "
+                    "Put them back, "
+                    "or move {} elsewhere to start without data",
+                    paths_.dump, config_.data_dir));
+  }
+  RAFTKV_TRY(mark_redis_style(config_));
+  warn_about_unloaded_files();
+  record_.may_lower_maxmemory |= !has_data();
+  if (decision_.action == Action::kImport) RAFTKV_TRY(import());
+  if (decision_.action != Action::kServeAndPostpone) accept_files();
+  // These failures are not fatal, because a node with a full disk must still serve reads.
+  Result<> recorded = claim_data_directory(config_);
+  if (recorded && (facts_.dump != File::kAbsent || decision_.concerns_aof))
+    recorded = files_.write_import_marker();
+  files_.remember_dump_time();
+  for (const Result<>& step : {recorded, files_.store_record()})
+    LOG_IF(WARNING, !step) << step.error();
+  return remove_temporary_files();
 }
 
 }  // namespace
 
 bool has_redis_style_directory(const Config& config) {
   return may_exist(config.data_dir + kRedisStyleMarker);
-}
-
-Result<std::string> find_redis_dump(const Config& config) {
-  if (!config.redis.adopts_data) {
-    explain_native_start(config);
-    return "";
-  }
-  const RedisOptions& redis = config.given.redis();
-  const std::string dump = dump_path(config);
-  const auto identity = RAFTKV_TRY(storage::peek_identity(config.data_dir));
-  if (identity && identity->has_cluster()) return identity->import_pending ? dump : "";
-  const bool has_dump = may_exist(dump);
-  if (has_dump && may_exist(dump + kImportRecordSuffix)) {
-    return wrong(fmt::format(
-        "{0} was already imported, but the data directory {1} is missing or incomplete. Restore "
-        "that directory, which has all later writes. Otherwise, delete {0}{2} to import the file "
-        "again, or move {0} elsewhere to start without data",
-        dump, config.data_dir, kImportRecordSuffix));
-  }
-  if (const std::string aof = find_append_only_data(redis); !aof.empty()) {
-    if (redis.appendonly.value_or(!has_dump)) {
-      return wrong(fmt::format(
-          "{0} contains Redis data in the append-only format, which RaftKV cannot import. To "
-          "convert it: (1) start Redis again, with 'appendonly yes'; (2) stop your applications; "
-          "(3) run 'redis-cli SAVE', which writes {1}; (4) stop Redis; (5) run 'mv {0} {0}.old'; "
-          "(6) start RaftKV again",
-          aof, dump));
-    }
-    LOG(WARNING) << aof << " is not loaded, as in Redis, because appendonly is not enabled";
-  }
-  return has_dump ? dump : "";
 }
 
 Result<> mark_redis_style(const Config& config) {
@@ -145,35 +410,47 @@ Result<> mark_redis_style(const Config& config) {
                                   "writable for this user, or specify a different --dir",
                                   config.data_dir, error.message()));
   }
-  const std::string record = config.data_dir + kBusyPortRecord;
-  ::unlink(record.c_str());  // from a start that has failed
-  if (config.redis.adopts_data && is_default_port_busy(config)) {
-    RAFTKV_TRY(storage::replace_file(record, modification_time(dump_path(config))));
-  }
-  return storage::replace_file(config.data_dir + kRedisStyleMarker, "");
+  return storage::replace_file(config.data_dir + kRedisStyleMarker,
+                               config.given.redis().instance_name());
 }
 
-Result<> record_redis_import(const Config& config) {
-  if (!config.redis.adopts_data) return {};
-  RAFTKV_TRY(check_for_final_dump(config));
-  const std::string dump = dump_path(config);
-  const std::string record = dump + kImportRecordSuffix;
-  if (!may_exist(dump)) return {};
-  const auto identity = RAFTKV_TRY(storage::peek_identity(config.data_dir));
-  const bool imported = identity && !identity->import_digest.empty();
-  if (imported && !may_exist(record) && has_redis_style_directory(config)) {
-    return storage::replace_file(
-        record, fmt::format("RaftKV created {} from an RDB file with {}.\n", config.data_dir,
-                            identity->import_digest));
-  }
-  std::error_code unused;
-  if (!imported || std::filesystem::last_write_time(dump, unused) >
-                       std::filesystem::last_write_time(record, unused)) {
-    LOG(WARNING) << "the current " << dump << " is not loaded, because this node already has a "
-                 << "data directory. To replace the node's data with that file, stop the node and "
-                 << "move " << config.data_dir << " elsewhere";
-  }
-  return {};
+void explain_native_start(const Config& config) {
+  const GivenSettings& given = config.given;
+  if (given.has("cluster") || config.may_join() || config.replica.shard != 1) return;
+  const bool own_directory = given.has("data_dir");
+  if (own_directory && !given.redis().used) return;
+  LOG_IF(INFO, !own_directory && !config.redis.adopts_data && !given.has("standalone_listen"))
+      << "port 6379 is not opened by default, because the command line has RaftKV's own flags; to "
+         "open it, add '--port 6379'";
+  const std::string dump = given.redis().in_dir(given.redis().dbfilename);
+  const auto identity = storage::peek_identity(config.data_dir).value_or(std::nullopt);
+  if (!may_exist(dump) || (identity && !identity->import_digest.empty())) return;
+  LOG(WARNING) << fmt::format(
+      "{0} is not loaded, because the node was started with {1}. To replace the node's data with "
+      "that file, stop the node, move {2} elsewhere, and add --import_rdb={0}",
+      dump, own_directory ? "--data_dir" : "RaftKV's own flags", config.data_dir);
+}
+
+Result<RedisFiles> open_redis_files(const Config& config) {
+  const RedisOptions& redis = config.given.redis();
+  return RedisFiles::open({.dump = redis.in_dir(redis.dbfilename),
+                           .aof_directory = redis.in_dir(redis.appenddirname),
+                           .single_aof = redis.in_dir(redis.appendfilename),
+                           .data_dir = config.data_dir},
+                          config.redis.umask);
+}
+
+Result<> adopt_redis_data(const Config& config, const ImportRdbOptions& options,
+                          const std::function<void()>& on_import) {
+  RedisFiles files = RAFTKV_TRY(open_redis_files(config));
+  RedisAdoption adoption(config, options, std::move(files));
+  RAFTKV_TRY(adoption.plan(/*only_checks=*/false, on_import));
+  return adoption.carry_out();
+}
+
+Result<> check_redis_data(const Config& config, const ImportRdbOptions& options) {
+  RedisFiles files = RAFTKV_TRY(open_redis_files(config));
+  return RedisAdoption(config, options, std::move(files)).plan(/*only_checks=*/true, [] {});
 }
 
 }  // namespace raftkv::server

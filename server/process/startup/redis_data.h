@@ -1,25 +1,30 @@
-// The data that Redis has left in the directory of a node that replaces it. These functions block,
-// and do nothing for other nodes. Their errors are one line for the operator.
+// The start of a node that replaces Redis: gathers the facts for decide_start(), and carries out
+// its decision. These functions block. Their errors are for the operator.
 #pragma once
 
-#include <string>
+#include <functional>
 
 #include "base/error.h"
+#include "server/recovery/import_rdb.h"
+#include "server/recovery/redis_files.h"
 #include "server/settings/config.h"
 
 namespace raftkv::server {
 
-// Returns the RDB file that this start must import, or "". Fails if the node would otherwise serve
-// without the latest data. Changes no file.
-Result<std::string> find_redis_dump(const Config& config);
-
 bool has_redis_style_directory(const Config& config);
 // Call this before a new data directory gets its identity: see kRedisStyleMarker.
 Result<> mark_redis_style(const Config& config);
+// Logs why a single node, whose command line may have been meant for Redis, does not replace it.
+void explain_native_start(const Config& config);
 
-// Call this at each start, after the import and before serving. Durably records a finished import
-// beside the RDB file, and warns about a file that was not imported. Fails if Redis was still
-// running at the first start, and has saved since.
-Result<> record_redis_import(const Config& config);
+// The remaining functions are only for a node with RedisStart::keeps_files.
+Result<RedisFiles> open_redis_files(const Config& config);
+
+// Call this at each start, before the data directory is opened. Imports Redis's files if that is
+// due, after calling `on_import`. A refusal changes no file. After a crash, call it again.
+Result<> adopt_redis_data(const Config& config, const ImportRdbOptions& options,
+                          const std::function<void()>& on_import);
+// Fails if adopt_redis_data() would refuse once Redis has stopped. Changes no file.
+Result<> check_redis_data(const Config& config, const ImportRdbOptions& options);
 
 }  // namespace raftkv::server

@@ -17,6 +17,7 @@ constexpr char kReadOnlyScript[] = "ERR Write commands are not allowed from read
 
 void ScriptRunner::call(Args args, resp::ReplyWriter& reply) {
   const CommandSpec* spec = CommandTable::instance().resolve(args);
+  if (spec != nullptr && spec->disabled) spec = nullptr;
   const resp::ReplyBuffer::Position begin = reply.buffer().end();
   const std::string& text = reply.buffer().text();
   CommandCounter& counter = state_.counter();

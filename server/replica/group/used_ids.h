@@ -23,6 +23,7 @@ class UsedIds {
   explicit UsedIds(const raft::Membership& membership);
 
   void add(raft::NodeId id);
+  bool empty() const { return floor_ == 0 && listed_.empty(); }
   bool contains(raft::NodeId id) const { return id <= floor_ || listed_.contains(id); }
   // The lowest id that neither a former nor a present member has.
   raft::NodeId first_free(const raft::Membership& membership) const;

@@ -1,6 +1,5 @@
 """raftkv-server in the place of redis-server: arguments, redis.conf, ports and data (docs/operating/replacing-redis.md)."""
 
-import contextlib
 import glob
 import os
 import resource
@@ -8,86 +7,25 @@ import shutil
 import signal
 import socket
 import subprocess
-import tempfile
 import time
-import unittest
 from pathlib import Path
 
 import pytest
 
 from tests.harness.beside_redis import start_redis
 from tests.harness.certificates import Authority
-from tests.harness.cluster import BUILD_DIR, CLI, HOST, ROOT, SERVER, TIME_FACTOR, Cluster, die_with_parent, until
+from tests.harness.cluster import BUILD_DIR, CLI, HOST, ROOT, SERVER, TIME_FACTOR, Cluster, until
+from tests.harness.in_folder import READY, SECONDS, InFolder, call, setting
 from tests.harness.own_network import OUTSIDE_ADDRESS
 from tests.harness.shards import ShardedCluster
 from tests.harness.wire import Connection, ConnectionLost
 
 pytestmark = pytest.mark.own_network
 
-READY = "Ready to accept connections"
-SECONDS = 30 * TIME_FACTOR
-
-
-def call(*words, port=6379, host=HOST, login=(), tls=None):
-    with Connection(port if isinstance(port, str) else (host, port), SECONDS, tls) as client:
-        if login:
-            assert (reply := client.call("AUTH", *login)) == "OK", reply
-        return client.call(*words)
-
-
-def setting(name, **where):
-    return call("CONFIG", "GET", name, **where)[1].decode()
-
 
 def listening_ports():
     rows = [line.split() for table in glob.glob("/proc/self/net/tcp*") for line in Path(table).read_text().splitlines()]
     return {int(row[1].split(":")[1], 16) for row in rows if row[3] == "0A"}
-
-
-class InFolder(unittest.TestCase):
-    def setUp(self):
-        self.home = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        self.program = [SERVER]
-
-    def write(self, name, *lines):
-        (self.home / name).parent.mkdir(exist_ok=True)
-        (self.home / name).write_text("".join(line + "\n" for line in lines))
-        return name
-
-    def start(self, *words, awaited=READY):
-        log = self.enterContext(tempfile.NamedTemporaryFile())
-        process = subprocess.Popen([*self.program, *words], cwd=self.home, stdout=log, stderr=log, preexec_fn=die_with_parent)
-        self.addCleanup(process.wait)
-        self.addCleanup(process.kill)
-        process.log = Path(log.name).read_text
-        until(lambda: awaited in process.log() or process.poll() is not None, 30, awaited)
-        self.assertIsNone(process.poll(), process.log())
-        return process
-
-    @contextlib.contextmanager
-    def running(self, *words, **options):
-        process = self.start(*words, **options)
-        yield process
-        process.terminate()
-        self.assertEqual(process.wait(SECONDS), 0, process.log())
-
-    def run_to_end(self, *words, **options):
-        output = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
-        return subprocess.run([*self.program, *words], cwd=self.home, timeout=SECONDS, **output, **options)
-
-    def refusal(self, *words, **options):
-        done = self.run_to_end(*words, **options)
-        self.assertNotEqual(done.returncode, 0, done.stdout)
-        self.assertNotIn(READY, done.stdout)
-        return done.stdout
-
-    def leave_redis_data(self, *arguments):
-        """Returns the dump of a Redis that has run in this folder."""
-        port = start_redis(self, ["--dir", str(self.home), *arguments])
-        call("RPUSH", "jobs", "a", os.urandom(100_000), port=port)
-        with self.assertRaises(ConnectionLost):
-            call("SHUTDOWN", "SAVE", port=port)
-        return self.home / "dump.rdb"
 
 
 class Directives(InFolder):
@@ -108,7 +46,7 @@ class Directives(InFolder):
             self.assertIn("NOAUTH", call("GET", "x", port=port))
         self.assertIn("does not rewrite", call("CONFIG", "REWRITE", **login))
         self.assertTrue((self.home / "state/raftkv-data").is_dir())
-        self.assertIn("are ignored: hz, save\n", node.log())
+        self.assertIn("are ignored: hz\n", node.log())
         self.assertNotRegex(node.log(), "sesame|two words")
 
     def test_all_errors_are_reported_together_and_without_passwords(self):
@@ -131,6 +69,22 @@ class Directives(InFolder):
                 text = "".join(f'{name} "{value}"\n' for name, value in zip(words[::2], words[1::2]))
                 done = self.run_to_end("--check_config", "-", input=text)
                 self.assertEqual(done.returncode, 0, done.stdout)
+
+    def test_a_disabled_command_is_unknown_to_clients_but_is_still_replayed(self):
+        with self.running("--save", ""):
+            self.assertEqual(call("INCR", "x"), 1)
+        self.start(self.write("redis.conf", 'rename-command INCR ""', 'rename-command config ""'))
+        session = call("RAFT.SESSION", "OPEN")
+        for words in ["incr", "x"], ["CONFIG", "GET", "port"], ["CONFIG", "NONE"], ["RAFT.ONCE", session, 1, "INCR", "x"]:
+            self.assertIn("unknown command", call(*words))
+        self.assertIn("Unknown Redis command", call("EVAL", "return redis.call('incr', 'x')", 0))
+        self.assertEqual(call("GET", "x"), b"1")
+        self.assertIn(f"config_file:{self.home}/redis.conf", str(call("INFO", "server")))
+
+    def test_the_version_begins_like_that_of_the_replaced_server(self):
+        for name in "redis", "valkey":
+            self.program = [f"{name}-server"]
+            self.assertRegex(self.run_to_end("--version", executable=SERVER).stdout, rf"^{name.title()} server v=7\.\d+\.\d+ ")
 
     def test_a_password_is_hidden_from_ps(self):
         node = self.start("--requirepass", "--hunter2")
@@ -188,7 +142,7 @@ class DeclaredUsers(InFolder):
         self.assertEqual(call("CONFIG", "SET", "requirepass", "third", login=["second"]), "OK")
         self.assertIn("WRONGPASS", call("AUTH", "second"))
 
-    def check_edits(self, *flag):
+    def check_edits(self, *flag, keeps_others):
         def valid_logins():
             self.assertEqual(call("SET", "x", 1, login=["admin"]), "OK")
             return [login for login in ("app old", "app new", "gone x", "added x", "runtime x") if call("AUTH", *login.split()) == "OK"]
@@ -196,17 +150,25 @@ class DeclaredUsers(InFolder):
         with self.running(*flag, self.write("users", "user app on >old", "user gone on >x")):
             self.assertEqual([call("ACL", "SETUSER", "runtime", "on", ">x"), call("CONFIG", "SET", "requirepass", "admin")], ["OK", "OK"])
         with self.running(*flag, self.write("users", "user app on >new", "user added on >x")):
-            self.assertEqual(valid_logins(), ["app new", "added x", "runtime x"])
+            self.assertEqual(valid_logins(), ["app new", "added x"] + ["runtime x"] * keeps_others)
             self.assertEqual(call("ACL", "SETUSER", "gone", "on", ">x", login=["admin"]), "OK")
         self.refusal(*flag, self.write("users", "user app of"))
         self.start(*flag, self.write("users"))
-        self.assertEqual(valid_logins(), ["gone x", "runtime x"])
+        self.assertEqual(valid_logins(), ["gone x", "runtime x"] * keeps_others)
 
     def test_edited_and_deleted_directives_apply_and_other_users_stay(self):
-        self.check_edits()
+        self.check_edits(keeps_others=True)
 
-    def test_so_do_the_lines_of_an_aclfile(self):
-        self.check_edits("--aclfile")
+    def test_an_aclfile_is_the_complete_list_of_users(self):
+        self.check_edits("--aclfile", keeps_others=False)
+
+    def test_the_default_user_is_reset_when_its_line_is_deleted(self):
+        with self.running(self.write("redis.conf", "user default on nopass ~* +@all -get")):
+            self.assertEqual(call("SET", "x", 1), "OK")
+            self.assertIn("NOPERM", call("GET", "x"))
+        self.start(self.write("redis.conf", "requirepass admin"))
+        self.assertIn("NOAUTH", call("GET", "x"))
+        self.assertEqual(call("GET", "x", login=["admin"]), b"1")
 
     def test_a_settings_file_of_raftkv_still_yields_to_the_stored_password(self):
         flag = "--config=" + self.write("raftkv.conf", "requirepass = old", f"standalone_listen = {HOST}:6379")
@@ -290,8 +252,12 @@ class Ports(InFolder):
             with self.running(awaited="Continuing without this port") as node:
                 until(lambda: call("SET", "x", 1, port=7001) == "OK", 30, "the client port serves")
             self.assertNotIn(READY, node.log())
-        markers = {".redis-style", ".port-was-busy"}  # later releases must find them under these names
-        self.assertLessEqual(markers, set(os.listdir(self.home / "raftkv-data")))
+        self.assertLessEqual({".redis-style", ".redis-files"}, set(os.listdir(self.home / "raftkv-data")), "other releases look for these names")
+
+    def test_a_busy_port_of_raftkv_does_not_stop_a_redis_configuration(self):
+        with socket.create_server((HOST, 7001)):
+            self.start("--save", "", "--loglevel", "warning")
+        self.assertEqual(listening_ports(), {6379})
 
     def test_a_directory_of_another_kind_of_start_gets_no_new_port_unless_asked(self):
         for words in ["--protected_mode=false"], []:
@@ -342,35 +308,29 @@ class ClusterWideSettings(InFolder):
 
 class ExistingData(InFolder):
     @pytest.mark.quick
-    def test_a_dump_is_imported_once_and_stays_untouched(self):
+    def test_a_dump_is_imported_once_and_the_original_is_kept(self):
         dump = self.leave_redis_data()
         before = dump.read_bytes()
         for length in 3, 4:
             with self.running() as node:
                 self.assertEqual(call("RPUSH", "jobs", "c"), length)
             self.assertNotIn("is not loaded", node.log())
-        self.assertEqual(dump.read_bytes(), before)
-        dump.touch()
-        with self.running(awaited="dump.rdb is not loaded"):
-            pass
+        self.assertEqual((self.home / "dump.rdb.original").read_bytes(), before)
         shutil.rmtree(self.home / "raftkv-data")
         self.assertIn("delete dump.rdb.imported", self.refusal())
         (self.home / "dump.rdb.imported").unlink()
         self.start()
-        self.assertEqual(call("LLEN", "jobs"), 2)
+        self.assertEqual(call("LLEN", "jobs"), 4)
 
     def test_a_node_that_started_beside_redis_does_not_take_its_port_with_outdated_data(self):
-        for length in 2, 4:  # at first, Redis has not saved yet
-            with socket.create_server((HOST, 6379)), self.running(awaited="is running release"):
-                self.leave_redis_data()
-            subprocess.run(self.refusal().split("To import the file, run '")[1].split("'")[0], shell=True, cwd=self.home, check=True)
-            with self.running():
-                self.assertEqual(call("LLEN", "jobs"), length)
-            subprocess.run("rm -r raftkv-data* dump.rdb.imported", shell=True, cwd=self.home, check=True)
-        with socket.create_server((HOST, 6379)), self.running(awaited="is running release"):
-            pass
+        with socket.create_server((HOST, 6379)):
+            for _ in range(2):  # at first, Redis has not saved yet
+                with self.running("--save", "", awaited="is running release"):
+                    self.leave_redis_data()
+                    until(lambda: call("DBSIZE", port=7001) == 0, 30, "the client port serves")
+                    self.assertIn("may belong to a running Redis", call("SAVE", port=7001))
         self.start()
-        self.assertEqual(call("LLEN", "jobs"), 4, "another program had the port")
+        self.assertEqual(call("LLEN", "jobs"), 4)
 
     def test_a_failed_or_interrupted_import_is_repeated(self):
         dump = self.leave_redis_data()
@@ -382,17 +342,9 @@ class ExistingData(InFolder):
         self.assertIn("import pending", (self.home / "raftkv-data/IDENTITY").read_text())
         dump.rename(self.home / "other.rdb")
         self.assertIn("dump.rdb", self.refusal())
-        self.start("--dbfilename", "other.rdb")
+        (self.home / "other.rdb").rename(dump)
+        self.start()
         self.assertEqual(call("LLEN", "jobs"), 2)
-
-    def test_append_only_files_are_refused_with_steps_that_work(self):
-        self.leave_redis_data("--appendonly", "yes").unlink()
-        self.assertIn("appendonlydir", self.refusal())
-        self.leave_redis_data("--appendonly", "yes")
-        self.assertIn("mv appendonlydir appendonlydir.old", self.refusal("--appendonly", "yes"))
-        (self.home / "appendonlydir").rename(self.home / "appendonlydir.old")
-        self.start("--appendonly", "yes")
-        self.assertEqual(call("LLEN", "jobs"), 4)
 
     def test_a_start_with_flags_of_raftkv_explains_how_to_replace_redis(self):
         self.leave_redis_data()

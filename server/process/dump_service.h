@@ -1,0 +1,123 @@
+// Keeps Redis's files current on a node that has replaced Redis (docs/internals/redis-files.md). To
+// save, it takes a snapshot, and converts that on the thread pool. Main thread, without the
+// consensus lock.
+#pragma once
+
+#include <uv.h>
+
+#include <atomic>
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+
+#include "base/error.h"
+#include "server/command/core/persistence.h"
+#include "server/process/loop/turn_loop.h"
+#include "server/process/node_storage.h"
+#include "server/recovery/redis_files.h"
+#include "server/session/save_wait.h"
+#include "server/settings/config.h"
+
+namespace raftkv::server {
+
+class DumpService final : public RedisDump {
+ public:
+  // The references must outlive this object. Blocks to invalidate the append-only files, so
+  // construct it before any write is accepted.
+  DumpService(const Config& config, uv_loop_t* loop, TurnLoop& turns, Replica& replica,
+              NodeStorage& storage, RedisFiles files, bool lacks_default_port);
+
+  // Call this in each turn.
+  void advance();
+  // Call this periodically. Checks the save points.
+  void tick();
+  // False while a backup job's SAVE may reach another node, or this node has only some of the keys.
+  bool keeps_dump() const;
+  // Why one of the files is not as it should be; empty if all are.
+  const std::string& problem() const {
+    return status_.error.empty() ? upkeep_error_ : status_.error;
+  }
+
+  // Begins to write the last files. Call this once clients can no longer write. `may_save` is false
+  // after SHUTDOWN NOSAVE.
+  void begin_shutdown(bool may_save);
+  // After begin_shutdown(): nothing until the files are written.
+  std::optional<Result<>> shutdown_outcome() const;
+
+  uint64_t request() override;
+  std::optional<Result<>> outcome(uint64_t request) const override;
+  void request_at_shutdown() override { dumps_at_shutdown_ = true; }
+  SnapshotStatus status() const override;
+  uint64_t unsaved_writes() const override { return writes_ - saved_writes_; }
+  bool is_append_only() const override { return config_.redis.appendonly; }
+
+ private:
+  // What the state of the node requires of the files, apart from saves.
+  struct Upkeep {
+    bool clustered = false;
+    bool withdraws_dump = false;
+    bool append_only = false;
+    bool operator==(const Upkeep&) const = default;
+  };
+  struct Save {
+    uint64_t request = 0;  // it serves all up to this one
+    uint64_t writes = 0;   // writes_ when it began
+    bool dump = true;
+    bool aof = false;
+    std::optional<SaveWait> snapshot{};
+  };
+
+  bool is_sharded() const;
+  bool is_alone() const {
+    return replica_.members().all().size() == 1 && replica_.members().belongs();
+  }
+  Upkeep wanted_upkeep() const;
+  void finish_upkeep(const Upkeep& upkeep, const Result<>& result);
+  void advance_save();
+  void write_files();
+  void finish_save(const Result<>& result);
+  void run_in_background(std::function<Result<>()> work,
+                         std::function<void(const Result<>&)> after);
+
+  // On the thread pool.
+  Result<> apply_upkeep(const Upkeep& upkeep);
+  Result<> check_dump_is_unused() const;
+  Result<> convert(const storage::SnapshotFile& snapshot, const std::string& path,
+                   const storage::WritePiece& write) const;
+
+  const Config& config_;
+  uv_loop_t* const loop_;
+  TurnLoop& turns_;
+  Replica& replica_;
+  NodeStorage& storage_;
+  const uint64_t started_wall_s_;
+  const bool lacks_default_port_;
+  const uint64_t log_reserve_bytes_;
+
+  RedisFiles files_;  // belongs to the thread pool while busy_
+  bool busy_ = false;
+  std::atomic<bool> cancelled_ = false;
+
+  std::optional<Upkeep> upkeep_;  // the last one that was attempted
+  std::string upkeep_error_;
+  uint64_t upkeep_retry_us_ = 0;
+
+  raft::Index required_index_;  // a single node saves nothing older
+  uint64_t requests_ = 0;
+  uint64_t served_ = 0;
+  std::optional<Save> save_;
+  Result<> last_outcome_;
+  SnapshotStatus status_;
+  uint64_t saved_us_;
+  uint64_t save_retry_us_ = 0;
+  uint64_t counted_commands_ = 0;  // Stats::commands_applied, which CONFIG RESETSTAT resets
+  uint64_t writes_ = 0;
+  uint64_t saved_writes_ = 0;
+
+  bool stopping_ = false;
+  bool dumps_at_shutdown_ = false;
+  bool saves_at_shutdown_ = false;
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,89 @@
+#include "server/process/startup/redis_limits.h"
+
+#include <fmt/format.h>
+#include <glog/logging.h>
+#include <linux/magic.h>
+#include <sys/vfs.h>
+
+#include <algorithm>
+#include <string>
+
+#include "server/command/info/info.h"
+#include "server/settings/machine_memory.h"
+
+namespace raftkv::server {
+namespace {
+
+// The memory of a busy node besides its data: the program, and the buffers of the log and
+// snapshots.
+uint64_t process_overhead_bytes() {
+  return 32 * kMiB + 256 * kMiB / small_machine_divisor(usable_memory());
+}
+
+// Leaves an eighth of the data's size for fragmentation. Never below the default maxmemory.
+uint64_t fitting_data_bytes() {
+  const uint64_t usable = usable_memory();
+  const uint64_t left = usable - std::min(usable, process_overhead_bytes());
+  return std::max(left / 9 * 8, usable / 5 * 2 + kMiB) / kMiB * kMiB;
+}
+
+bool has_eviction_policy(const Config& config) {
+  const auto policy = config.given.cluster_wide().find("maxmemory-policy");
+  return policy != config.given.cluster_wide().end() && policy->second != "noeviction";
+}
+
+}  // namespace
+
+ImportLimit import_limit(const Config& config) {
+  const uint64_t maxmemory = config.replica.maxmemory;
+  const uint64_t fitting = fitting_data_bytes();
+  const bool is_default = !config.given.has("maxmemory");
+  if (!is_default && (maxmemory <= fitting || !has_eviction_policy(config))) return {};
+  const uint64_t limit = is_default ? maxmemory : fitting;
+  // The margin keeps the first writes from evicting imported keys.
+  return {limit / 10 * 9,
+          fmt::format("the data needs more than 90% of {}, which is {} with {} of memory. Add "
+                      "memory, or choose a limit, "
+                      "such as '--maxmemory {}mb'. Above that limit, {}",
+                      human_bytes(limit),
+                      is_default ? "the default maxmemory" : "the highest safe maxmemory",
+                      human_bytes(usable_memory()), fitting / kMiB,
+                      has_eviction_policy(config) ? "keys are evicted" : "writes fail")};
+}
+
+Result<> check_tmpfs(const Config& config) {
+  struct statfs system{};
+  const bool found = ::statfs(config.data_dir.c_str(), &system) == 0 ||
+                     ::statfs(config.given.redis().in_dir(".").c_str(), &system) == 0;
+  if (!found || system.f_type != TMPFS_MAGIC) return {};
+  const uint64_t capacity = system.f_blocks * static_cast<uint64_t>(system.f_bsize);
+  const SnapshotLimits& log = config.replica.snapshots.limits;
+  const uint64_t files = std::min(capacity == 0 ? UINT64_MAX : capacity,
+                                  log.log_bytes + log.tail_bytes + process_overhead_bytes());
+  if (files + process_overhead_bytes() <= usable_memory()) return {};
+  return wrong(
+      fmt::format("{} is on a tmpfs, whose files count as memory. RaftKV logs every write, even "
+                  "with 'save \"\"', "
+                  "and its log can grow to {}, but the memory limit is {}. Put 'dir' on a disk",
+                  config.data_dir, human_bytes(files), human_bytes(usable_memory())));
+}
+
+void fit_memory_limit(Config& config, bool may_lower) {
+  if (const auto checked = check_tmpfs(config); !checked) LOG(WARNING) << checked.error();
+  auto& maxmemory = config.replica.maxmemory;
+  LOG_IF(WARNING, has_eviction_policy(config) && !config.given.has("maxmemory"))
+      << "maxmemory is not set, but unlike Redis, RaftKV has a default: keys are evicted once the "
+         "data exceeds "
+      << human_bytes(maxmemory) << ". To prevent that, remove maxmemory-policy";
+  const uint64_t fitting = fitting_data_bytes();
+  if (maxmemory <= fitting) return;
+  const bool lowers = may_lower && has_eviction_policy(config);
+  LOG(WARNING) << fmt::format(
+      "maxmemory is {}, but only {} of data fit safely in {} of memory. {}", human_bytes(maxmemory),
+      human_bytes(fitting), human_bytes(usable_memory()),
+      lowers ? "maxmemory was lowered accordingly; add memory to cache more"
+             : "Lower maxmemory or add memory, or the kernel may kill this node");
+  if (lowers) maxmemory = fitting;
+}
+
+}  // namespace raftkv::server

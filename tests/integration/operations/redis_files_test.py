@@ -1,0 +1,333 @@
+"""The dump and the append-only files of a node that has replaced Redis (docs/operating/replacing-redis.md)."""
+
+import os
+import re
+import shutil
+import subprocess
+import types
+
+import pytest
+
+from tests.compat.differential import diff_commands, diff_containers, diff_redis, diff_stream
+from tests.harness.beside_redis import newer_server
+from tests.harness.cluster import CLI, HOST, ONE_LEADER, SANITIZED, until
+from tests.harness.external_replica import FAR, contents, info
+from tests.harness.in_folder import SECONDS, InFolder, call, setting
+from tests.harness.memory_limit import PARENT_GROUP, limit_memory
+from tests.harness.wire import Connection, encode
+
+pytestmark = pytest.mark.own_network
+
+AOF = "--appendonly", "yes"
+LIBRARY = "#!lua name=%s\nredis.register_function('%s', function() return 1 end)"
+EACH_TYPE = [
+    "SET string 1", f"PEXPIREAT string {FAR}", "HSET hash f v", "RPUSH list a 1", "SADD numbers 1 2", "SADD set a", "ZADD sorted 1.5 a",
+    "XADD stream 1-1 f v", "XGROUP CREATE stream g 0", "SELECT 3", "SET other 1", "SELECT 0",
+]
+
+
+def commands(*lines):
+    return b"".join(encode(*line.split()) for line in lines)
+
+
+def persistence():
+    with Connection((HOST, 6379)) as client:
+        return info(client, "persistence")
+
+
+class WithFiles(InFolder):
+    def files(self):
+        return {path: path.stat().st_mtime_ns for path in self.home.rglob("*")}
+
+    def assert_refused(self, reason, *words, **options):
+        """--check_config predicts the refusal, and neither changes a file."""
+        before = self.files()
+        self.assertRegex(self.refusal(*words, "--check_config", **options), reason)
+        said = self.refusal(*words, **options)
+        self.assertRegex(said, reason)
+        self.assertEqual(self.files(), before)
+        return said
+
+    def cli(self, *words):
+        return subprocess.run([CLI, *words, "--nodes", f"{HOST}:7001"], cwd=self.home, capture_output=True, text=True, timeout=2 * SECONDS)
+
+    def mount_tmpfs(self, size):
+        if subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size}", "tmpfs", self.home], capture_output=True).returncode:
+            self.skipTest("this user cannot mount a tmpfs")
+        self.addCleanup(subprocess.run, ["umount", "--lazy", self.home])
+
+    def make_like_release_1_2(self):
+        for name in ".redis-files", ".exempt-users":
+            (self.home / "raftkv-data" / name).unlink(missing_ok=True)
+        (self.home / "raftkv-data/.redis-style").write_text("")
+
+
+class Dumps(WithFiles):
+    def test_a_dump_has_only_the_data_and_keeps_the_permissions(self):
+        dump = self.leave_redis_data()
+        dump.chmod(0o640)
+        with self.running("--save", "") as node:
+            self.assertEqual([call("ACL", "SETUSER", "alice"), call("SET", "x", 1), call("SAVE")], ["OK"] * 3)
+            self.assertEqual(os.path.join(setting("dir"), setting("dbfilename")), str(dump))
+            self.assertEqual((dump.stat().st_mode & 0o777, dump.stat().st_nlink), (0o640, 1))
+            self.assertNotRegex(dump.read_bytes(), b"raftkv|alice")
+            dump.write_text("overwritten in place")
+            self.assertEqual([call("SAVE"), call("SET", "x", 2)], ["OK", "OK"])
+        self.assertEqual((self.home / "dump.rdb.original-2").read_text(), "overwritten in place")
+        self.assertIn("kept as dump.rdb.original-2", node.log())
+        with self.redis() as redis:
+            self.assertEqual(redis.call("GET", "x"), b"1", "without save points, a stop writes no dump")
+
+    def test_save_points_apply(self):
+        node = self.start("--save", "3600 1", "--save", "1 2")
+        self.assertEqual(setting("save"), "3600 1 1 2")
+        self.assertEqual([call("INCR", "x"), persistence()["rdb_changes_since_last_save"], call("INCR", "x")], [1, "1", 2])
+        until(lambda: persistence()["rdb_saves"] != "0", 30, "a dump")
+        self.assertEqual([call("CONFIG", "SET", "save", "1 1"), call("INCR", "x")], ["OK", 3])
+        until(lambda: persistence()["rdb_changes_since_last_save"] == "0", 30, "another dump")
+        node.kill()
+        with self.redis() as redis:
+            self.assertEqual(redis.call("GET", "x"), b"3")
+
+    def test_a_dump_that_cannot_be_written_is_reported_everywhere(self):
+        (self.home / "dump.rdb.raftkv-tmp").mkdir()
+        node = self.start()
+        self.assertEqual(call("SET", "x", 1), "OK")
+        self.assertIn("the dump failed", call("SAVE"))
+        self.assertEqual([persistence()[name] for name in ("rdb_last_bgsave_status", "rdb_saves")], ["err", "0"])
+        until(lambda: "dump.rdb.raftkv-tmp" in self.cli("doctor").stdout, 30, "the doctor reports it", pause=0.2)
+        self.assertEqual(self.cli("export", "--out", "export").returncode, 0)
+        node.terminate()
+        self.assertEqual(node.wait(SECONDS), 1)
+        self.assertIn("could not save", node.log())
+        with self.running():
+            (self.home / "dump.rdb.raftkv-tmp").rmdir()
+            self.assertEqual([call("GET", "x"), call("SAVE"), persistence()["rdb_last_bgsave_status"]], [b"1", "OK", "ok"])
+
+    def test_a_dump_leaves_the_disk_space_of_the_log_alone(self):
+        self.mount_tmpfs("600m")
+        node = self.start()
+        self.assertEqual([call("SET", "x", 1), call("SAVE")], ["OK", "OK"])
+        subprocess.run(["mount", "-o", "remount,size=140m", "tmpfs", self.home], check=True)
+        self.assertIn("reserved for the log", call("SAVE"))
+        node.terminate()
+        self.assertEqual(node.wait(SECONDS), 1)
+
+    def test_the_files_of_a_running_redis_stay_unchanged(self):
+        with self.redis(*AOF) as redis:
+            self.assertEqual([redis.call("SET", "x", 1), redis.call("SAVE")], ["OK", "OK"])
+            self.assertEqual(self.run_to_end(*AOF, "--check_config").returncode, 0)
+            self.assertIn("still running", self.refusal(*AOF))
+            before = (self.home / "dump.rdb").read_bytes()
+            self.start()
+            self.assertIn("process ID", call("SAVE"))
+            self.assertEqual((self.home / "dump.rdb").read_bytes(), before)
+
+    def test_after_growing_the_dump_is_current_or_absent(self):
+        dump = self.leave_redis_data()
+        shared = [*ONE_LEADER, "--cluster_secret_file=" + self.write("secret", os.urandom(24).hex())]
+        (self.home / "secret").chmod(0o600)
+        words = [self.write("redis.conf", "user app on >secret"), *shared]
+        with self.running(*words):
+            join = ["--join", "--shard_id=" + re.search("[0-9a-f]{40}", self.cli("members", "list").stdout)[0]]
+            for n in 2, 3:
+                self.start(*shared, *join, f"--node_id={n}", f"--data_dir=n{n}", f"--listen={HOST}:700{n}", awaited="is running release")
+                self.assertEqual(self.cli("members", "add", "--id", str(n), "--client", f"{HOST}:700{n}", "--peer", f"{HOST}:1700{n}").returncode, 0)
+            self.assertEqual([call("SET", "grown", 1), call("SAVE")], ["OK", "OK"])
+            self.assertIn(b"grown", dump.read_bytes())
+            self.assertEqual(call("RAFT.TRANSFER", 2, port=7001), "OK")
+            until(lambda: not dump.exists(), 30, "the dump is renamed")
+            until(lambda: call("AUTH", "app", "secret", port=7002) == "OK", 30, "the new leader has the declared user")
+        for flags in [], [*join, f"--listen={HOST}:7001"]:
+            shutil.copy(self.home / "dump.rdb.original", dump)
+            with self.running(*words, *flags) as node:
+                self.assertEqual(call("GET", "grown"), b"1")
+            self.assertIn("dump.rdb is not loaded", node.log())
+            self.assertFalse(dump.exists())
+        self.assertEqual(list(self.home.glob("n?/.redis*")), [])
+
+
+class ChangedFiles(WithFiles):
+    def test_each_choice_resolves_a_conflict_once_and_the_users_stay(self):
+        with self.running("--save", ""):
+            self.assertEqual([call("SET", "own", 1), call("ACL", "SETUSER", "alice", "on", ">x")], ["OK", "OK"])
+        for choice, keys in ("keep", [b"own"]), ("import", [b"jobs"]):
+            self.leave_redis_data()
+            self.follow(self.assert_refused("never saved"), choice)
+            for _ in range(2):
+                with self.running("--save", ""):
+                    self.assertEqual([call("KEYS", "*"), call("AUTH", "alice", "x")], [keys, "OK"])
+        self.assertTrue((self.home / "raftkv-data/removed-1/log").is_dir())
+
+    def test_an_empty_or_damaged_dump_replaces_nothing(self):
+        with self.running():
+            self.assertEqual(call("SET", "own", 1), "OK")
+        with self.redis() as redis:
+            self.assertEqual([redis.call("FLUSHALL"), redis.call("SAVE")], ["OK", "OK"])
+        self.assert_refused("has no keys")
+        self.write("dump.rdb", "damaged")
+        self.follow(self.assert_refused("could not import"), "keep")
+        self.start()
+        self.assertEqual(call("GET", "own"), b"1")
+
+    def test_a_copy_of_a_crashed_nodes_volume_starts(self):
+        self.write("first/empty")
+        node = self.start("--dir", "first")
+        self.assertEqual([call("INCR", "x"), call("SAVE"), call("INCR", "x")], [1, "OK", 2])
+        node.kill()
+        node.wait()
+        shutil.copytree(self.home / "first", self.home / "second", copy_function=shutil.copy)
+        self.start("--dir", "second")
+        self.assertEqual(call("GET", "x"), b"2")
+
+    def test_a_directory_of_release_1_2_keeps_its_data_users_and_name(self):
+        dump = self.leave_redis_data()
+        acl = "--aclfile", self.write("users")
+        with self.running("--save", "", *acl):
+            self.assertEqual([call("SET", "own", 1), call("ACL", "SETUSER", "alice", "on", ">x")], ["OK", "OK"])
+        self.make_like_release_1_2()
+        shutil.copy(dump, self.home / "blog.rdb")
+        for suffix in "", ".imported":
+            os.rename(f"{dump}{suffix}", self.home / f"shop.rdb{suffix}")
+        self.assert_refused("another dbfilename", "--dbfilename", "new.rdb")
+        with self.running("--dbfilename", "blog.rdb"):
+            self.assertEqual(call("KEYS", "*"), [b"jobs"])
+        shop = "--dbfilename", "shop.rdb", *acl
+        with self.running(*shop, awaited="saved shop.rdb") as node:
+            self.assertIn("shop.rdb is not loaded", node.log())
+        with self.running(*shop):
+            self.assertEqual([call("GET", "own"), call("AUTH", "alice", "x"), call("ACL", "SAVE")], [b"1", "OK", "OK"])
+        self.write("users")
+        self.start(*shop)
+        self.assertIn("WRONGPASS", call("AUTH", "alice", "x"))
+
+
+class AppendOnlyFiles(WithFiles):
+    def check_round_trip(self, writes, *arguments, program=None):
+        """From Redis through its log to RaftKV, and back through the files that a stop leaves."""
+        field_ttls = program is not None
+        with self.redis(*AOF, *arguments, program=program) as redis:
+            redis.pipeline(writes)
+            until(lambda: info(redis, "persistence")["aof_rewrite_in_progress"] == "0", 30, "the rewrite ends")
+        with self.redis(*AOF, program=program) as redis:
+            expected = contents(redis, field_ttls)
+        with self.running(*AOF), Connection((HOST, 6379)) as ours:
+            self.assertEqual(contents(ours, field_ttls), expected)
+        with self.redis(*AOF, program=program) as redis:
+            self.assertEqual(contents(redis, field_ttls), expected)
+
+    def check_each_type(self, *arguments, more=(), program=None):
+        writes = [line.split() for line in (*EACH_TYPE, *more, "BGREWRITEAOF", "MULTI", "INCR n", "PFADD p a", "EXEC", "PFCOUNT p")]
+        writes += [["FUNCTION", "LOAD", LIBRARY % (name, name)] for name in "ab"] + [["FUNCTION", "DELETE", "a"]]
+        self.check_round_trip(writes, "--aof-timestamp-enabled", "yes", *arguments, program=program)
+
+    def test_a_base_with_commands(self):
+        self.check_each_type("--aof-use-rdb-preamble", "no")
+
+    def test_the_formats_of_redis_8(self):
+        self.check_each_type(more=[f"HPEXPIREAT hash {FAR} FIELDS 1 f"], program=newer_server("redis"))
+
+    def test_the_formats_of_valkey_9(self):
+        self.check_each_type(more=[f"HPEXPIREAT hash {FAR} FIELDS 1 f"], program=newer_server("valkey"))
+
+    def test_whatever_a_stock_server_logs_can_be_replayed(self):
+        for program in None, newer_server("redis"), newer_server("valkey"):
+            with self.redis(*AOF, program=program) as redis:
+                for module in diff_commands, diff_containers, diff_stream, *diff_redis.FAMILIES:
+                    generator = module.Generator("1")
+                    writes = [words for _ in range(3) for words in generator.round()]
+                    with Connection(redis.address) as client:
+                        self.assertEqual(len(client.pipeline(writes)), len(writes), (program, module))
+            done = self.run_to_end(*AOF, "--check_config")
+            self.assertEqual(done.returncode, 0, (program, done.stdout))
+            shutil.rmtree(self.home / "appendonlydir")
+
+    def test_a_single_file_stays_one_in_the_format_of_redis_6(self):
+        file = self.home / "appendonly.aof"
+        file.write_bytes(commands(*EACH_TYPE))
+        with self.running(*AOF):
+            self.assertIn("use BGSAVE", call("BGREWRITEAOF"))
+        self.assertEqual((self.home / "appendonly.aof.original/appendonly.aof").read_bytes(), commands(*EACH_TYPE))
+        self.assertEqual(file.read_bytes()[:9], b"REDIS0009")
+        file.write_bytes(file.read_bytes() + commands("RPUSH list later"))
+        with self.running(*AOF), Connection((HOST, 6379)) as ours:
+            self.assertEqual([call("DBSIZE"), call("LLEN", "list")], [7, 3])
+            expected = contents(ours, False)
+        with self.redis(*AOF) as redis:
+            self.assertEqual(contents(redis, False), expected)
+
+    def test_no_key_expires_during_the_replay(self):
+        lines = ["SET kept 1 PXAT 5", "INCR kept", "PERSIST kept", "SET gone 1", "PEXPIREAT gone 5", "INCR gone"]
+        lines += ["HSET h a 1 b 1", "HPEXPIREAT h 5 FIELDS 2 a b", "HPERSIST h FIELDS 2 a b"]
+        (self.home / "appendonly.aof").write_bytes(commands(*lines))
+        self.start(*AOF)
+        self.assertEqual([call("MGET", "kept", "gone"), call("HLEN", "h")], [[b"2", None], 2])
+
+    def test_errors_name_the_place_and_only_a_truncated_tail_is_accepted(self):
+        self.write("appendonlydir/appendonly.aof.manifest", "file gone seq 1 type h", "file one seq 1 type i", 'file "t wo" seq 2 type i')
+        one, two = self.home / "appendonlydir/one", self.home / "appendonlydir/t wo"
+        first = commands("SET x 1")
+        one.write_bytes(first[:-1])
+        self.assert_refused("appendonly is not set")
+        self.assert_refused("one, offset 0.*other files follow", *AOF)
+        one.write_bytes(first)
+        self.assert_refused("t wo.*No such file", *AOF)
+        for tail in b"\0\0", *map(commands, ["TS.ADD t 1 1", "SET x 1 NEWOPTION", "SELECT 16", "EVAL return 0", "RAFT.EVICT ALLKEYS x"]):
+            two.write_bytes(first + tail)
+            self.assert_refused(f"t wo, offset {len(first)}", *AOF)
+        two.write_bytes(commands("INCR x", "MULTI", "INCR x", "EXEC")[:-3])
+        self.assert_refused("aof-load-truncated yes", *AOF, "--aof-load-truncated", "no")
+        self.start(*AOF)
+        self.assertEqual(call("GET", "x"), b"2")
+
+    def test_after_a_kill_during_the_last_save_redis_refuses_or_has_all_writes(self):
+        node = self.start(*AOF)
+        for number in range(30):
+            self.assertEqual(call("SET", number, os.urandom(1 << 20)), "OK")
+        node.terminate()
+        until(lambda: list(self.home.glob("appendonlydir/*.rdb*")), 60, "the save has begun", pause=0)
+        node.kill()
+        node.wait()
+        if "stop it cleanly" in (self.home / "appendonlydir/appendonly.aof.manifest").read_text():
+            with self.running(*AOF, awaited="is running release"):  # stops while it is loading
+                pass
+        with self.redis(*AOF) as redis:
+            self.assertEqual(redis.call("DBSIZE"), 30)
+
+
+class MemoryLimits(WithFiles):
+    CACHE = "--maxmemory", "96mb", "--maxmemory-policy", "allkeys-lru"
+
+    def setUp(self):
+        super().setUp()
+        if SANITIZED:
+            self.skipTest("not applicable: a sanitizer needs more memory")
+        if PARENT_GROUP is None:
+            self.skipTest("this user cannot create a control group")
+        node = types.SimpleNamespace(id=1)
+        self.enterContext(limit_memory([node], 128 << 20))
+        self.limited = {"preexec_fn": node.at_birth}
+
+    def test_an_import_must_fit_in_a_limit_that_the_user_did_not_choose(self):
+        (self.home / "appendonly.aof").write_bytes(commands(*(f"SETRANGE {key} 16000 x" for key in range(3500))))
+        with self.redis(*AOF, "--save", "1000 1"):
+            pass
+        self.assert_refused("the default maxmemory", **self.limited)
+        self.assertIn("the default maxmemory", self.refusal(*AOF, **self.limited))
+        self.assert_refused("the highest safe maxmemory", *self.CACHE, **self.limited)
+        self.start("--maxmemory", "70mb", **self.limited)
+        self.assertEqual([call("SET", "x", 1), call("DBSIZE")], ["OK", 3501])
+
+    def test_a_cache_is_lowered_to_what_fits_unless_release_1_2_has_filled_it(self):
+        with self.running(*self.CACHE, "--save", "1 1", **self.limited) as node, Connection((HOST, 6379), 2 * SECONDS) as client:
+            self.assertIn("maxmemory was lowered", node.log())
+            value = os.urandom(30_000)
+            for batch in range(200):
+                self.assertEqual(client.pipeline([["SET", f"{batch}:{i}", value] for i in range(30)]), ["OK"] * 30)
+        self.make_like_release_1_2()
+        self.assertIn("may kill this node", self.start(*self.CACHE, **self.limited).log())
+        self.assertEqual(setting("maxmemory"), str(96 << 20))
+
+    def test_a_tmpfs_that_the_memory_cannot_hold_is_refused(self):
+        self.mount_tmpfs("1g")
+        self.assert_refused("is on a tmpfs", "--save", "", **self.limited)
