@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds the Debian packages and tests them: lintian, piuparts, and machines with a real systemd that follow
-# docs/operating/production.md. It takes minutes, and needs root and Debian's packages.
+# docs/operating/production.md and replacing-redis.md. It takes minutes, and needs root and Debian's packages.
 #
 #   scripts/dev/debian.sh [--base FOLDER] [lintian] [piuparts] [machines]     default: all three
 #
@@ -55,10 +55,13 @@ run_machines() {
   make_base
   # The machines reach only each other. So what apt will need there is put into its cache.
   cp "$packages"/*.deb "$base/root/"
-  quietly chroot "$base" sh -c 'apt-get update && apt-get install --yes --download-only /root/*.deb && rm /root/*.deb'
+  quietly chroot "$base" sh -c 'apt-get update && apt-get install --yes --download-only redis-server /root/*.deb && rm /root/*.deb'
   # With namespaces of its own, so that no process, mount or interface outlives the test.
-  PYTHONPATH="$ROOT" timeout 1800 unshare --fork --kill-child --pid --mount-proc --net \
-    /usr/bin/python3 -B -m tests.packaging.production "$base" "$packages"
+  local trial
+  for trial in production redis_units; do
+    PYTHONPATH="$ROOT" timeout 1800 unshare --fork --kill-child --pid --mount-proc --net \
+      /usr/bin/python3 -B -m "tests.packaging.$trial" "$base" "$packages"
+  done
 }
 
 for part in "${parts[@]}"; do
