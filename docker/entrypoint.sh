@@ -9,21 +9,28 @@
 # In the image, redis-server and valkey-server are links to this script.
 set -eu
 
-case "${0##*/}" in
+name="${0##*/}"
+case "$name" in
   redis-server | valkey-server) ;;
   *)
     case "${1:-}" in
-      redis-server | valkey-server) shift ;;
+      redis-server | valkey-server) name="$1"; shift ;;
       "" | -* | *.conf) ;;
       *) exec "$@" ;;
     esac
     ;;
 esac
 
+case "$*" in
+  --version | -v) exec bash -c 'exec -a "$0" raftkv-server --version' "$name" ;;  # the output depends on the name
+esac
+
 # The tag "redis" starts as root. The server runs as the volume's owner, so that the old image can still use the volume.
-if [ -n "${RAFTKV_DROP_PRIVILEGES:-}" ] && [ "$(id -u)" = 0 ]; then
+# Without the capabilities to change its user, as with "cap_drop: ALL", it stays root, as Redis does.
+if [ -n "${RAFTKV_DROP_PRIVILEGES:-}" ] && [ "$(id -u)" = 0 ] && setpriv --reuid 999 --regid 999 --clear-groups true; then
   owner="$(stat -c %u:%g /data)"
   [ "${owner%:*}" != 0 ] || owner=999:999
+  [ "${owner#*:}" != 0 ] || owner="${owner%:*}:999"
   # This fails for read-only files, or without CAP_CHOWN. The server reports any file that it needs and cannot use.
   find /data -xdev ! -user "${owner%:*}" -execdir chown -h "$owner" {} + || true
   exec setpriv --reuid "${owner%:*}" --regid "${owner#*:}" --clear-groups --no-new-privs redis-server "$@"
