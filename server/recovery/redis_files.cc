@@ -42,7 +42,6 @@ constexpr std::string_view kAofPlaceholder =
     "file \"RaftKV has the current data. Start raftkv-server and stop it cleanly, with appendonly "
     "yes, before you start Redis\" seq 1 type b\n";
 constexpr char kDraftSuffix[] = ".raftkv-tmp";
-constexpr char kWithdrawnSuffix[] = ".raftkv-outdated";
 
 // Calls visit(name, field) for each line of the record.
 void for_each_record_field(RedisFileRecord& record, auto visit) {

@@ -18,6 +18,8 @@ namespace raftkv::server {
 // A file beside the dump that shows that there has been a data directory. Release 1.2 reads it,
 // too.
 inline constexpr char kImportMarkerSuffix[] = ".imported";
+// RedisFiles::withdraw_dump() appends this to the name of the dump.
+inline constexpr char kWithdrawnSuffix[] = ".raftkv-outdated";
 // RedisFileRecord, in the data directory.
 inline constexpr char kRedisFileRecord[] = "/.redis-files";
 

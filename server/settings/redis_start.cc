@@ -129,6 +129,11 @@ bool has_any_import_marker(const RedisOptions& redis) {
   return false;
 }
 
+bool was_imported(const std::string& data_dir) {
+  const auto identity = storage::peek_identity(data_dir);
+  return identity && identity->has_value() && !(*identity)->import_digest.empty();
+}
+
 // Gives each instance in `dir` its own data directory. Release 1.2 used the same name for all.
 ConfigResult<> choose_data_directory(Config& config) {
   const RedisOptions& redis = config.given.redis();
@@ -143,7 +148,7 @@ ConfigResult<> choose_data_directory(Config& config) {
              !may_exist(usual) || std::filesystem::is_empty(usual, unused)) {
     uses_own = name != RedisOptions().instance_name();
   } else if (may_exist(usual + kRedisStyleMarker) && !has_import_marker(redis) &&
-             has_any_import_marker(redis)) {
+             has_any_import_marker(redis) && was_imported(usual)) {
     // Release 1.2 has imported another dump, and would have marked this one at any later start.
     uses_own = may_exist(redis.in_dir(redis.dbfilename));
     if (!uses_own) {

@@ -124,6 +124,7 @@ class RedisAdoption {
   const std::string dump_print_ = files_.dump_fingerprint();
   const std::string aof_print_ = files_.aof_fingerprint();
   storage::Identity identity_;
+  bool has_just_imported_ = false;  // the present files, but the stored record does not say so yet
   StartFacts facts_;
   StartDecision decision_;
   std::unique_ptr<Dump> loaded_;
@@ -139,6 +140,8 @@ Result<> RedisAdoption::read_identity() {
   if (prints.empty() || prints != identity_.import_digest) return {};
   if (prints.contains("dump:" + dump_print_ + ",")) record_.dump.accept(dump_print_);
   if (prints.contains("aof:" + aof_print_ + ",")) record_.aof.accept(aof_print_);
+  has_just_imported_ = prints.contains("dump:" + dump_print_ + ",") &&
+                       (prints.contains("aof:,") || prints.contains("aof:" + aof_print_ + ","));
   record_.saved = {identity_.shard_id, 1};
   files_.remember_dump_time();
   return {};
@@ -169,7 +172,12 @@ void RedisAdoption::gather_facts(bool only_checks) {
   if (facts_.aof == File::kChanged && aof_print_ == record_.skipped_aof)
     facts_.aof = File::kSkipped;
   if (files_.aof_is_placeholder()) facts_.aof = File::kPlaceholder;
-  if (may_exist(own_path(kImportChoice))) facts_.choice = StartFacts::Choice::kImport;
+  // A follower has renamed its dump, and must not come back as a new, empty cluster.
+  if (facts_.node == Node::kLost && may_exist(paths_.dump + kWithdrawnSuffix))
+    facts_.dump = File::kKnown;
+  // Applying the choice twice would replace imported append-only files with the older dump.
+  if (!has_just_imported_ && may_exist(own_path(kImportChoice)))
+    facts_.choice = StartFacts::Choice::kImport;
   // With --import_rdb, the operator has already chosen another file.
   if (may_exist(own_path(kKeepChoice)) || !options_.file.empty())
     facts_.choice = StartFacts::Choice::kKeep;
@@ -237,6 +245,13 @@ std::string RedisAdoption::reason_for_refusal() const {
   const std::string changed = "another program has written " + subject();
   switch (decision_.action) {
     case Action::kRefuseLostDirectory:
+      if (dump_print_.empty() && !decision_.concerns_aof) {
+        return fmt::format(
+            "this node was a member of a cluster, but its data directory {} is missing or "
+            "incomplete. Use 'raftkv-cli members replace' to add it again, or delete {} to start a "
+            "separate node without data",
+            config_.data_dir, paths_.import_marker());
+      }
       return fmt::format(
           "{0} was already imported, but the data directory {1} is missing or incomplete. Restore "
           "that directory, which has all later writes. Otherwise, delete {2} to import the file "
@@ -381,6 +396,8 @@ Result<> RedisAdoption::carry_out() {
   warn_about_unloaded_files();
   record_.may_lower_maxmemory |= !has_data();
   if (decision_.action == Action::kImport) RAFTKV_TRY(import());
+  // Once the record is stored, nothing shows that the choice has already been applied.
+  if (has_just_imported_) RAFTKV_TRY(remove_temporary_files());
   if (decision_.action != Action::kServeAndPostpone) accept_files();
   // These failures are not fatal, because a node with a full disk must still serve reads.
   Result<> recorded = claim_data_directory(config_);

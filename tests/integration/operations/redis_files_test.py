@@ -159,6 +159,31 @@ class ChangedFiles(WithFiles):
                     self.assertEqual([call("KEYS", "*"), call("AUTH", "alice", "x")], [keys, "OK"])
         self.assertTrue((self.home / "raftkv-data/removed-1/log").is_dir())
 
+    def test_a_choice_that_outlives_its_import_is_not_applied_again(self):
+        with self.running():
+            self.assertEqual(call("SET", "x", "old"), "OK")
+        (self.home / "appendonly.aof").write_bytes(commands("SET x new"))
+        choice = self.home / "raftkv-data/.import-redis-files"
+        choice.mkdir()  # ends the start right after the import, like a crash
+        self.assertIn("could not remove", self.refusal(*AOF))
+        choice.rmdir()
+        choice.touch()
+        self.start(*AOF)
+        self.assertEqual([call("GET", "x"), choice.exists()], [b"new", False])
+
+    def test_a_follower_that_has_lost_its_directory_does_not_start_empty(self):
+        self.write("dump.rdb.imported")
+        self.write("dump.rdb.raftkv-outdated")
+        self.assert_refused("was a member of a cluster")
+
+    def test_another_instances_marker_does_not_affect_a_directory_of_release_1_2(self):
+        with self.running("--save", ""):
+            self.assertEqual(call("SET", "own", 1), "OK")
+        self.make_like_release_1_2()
+        self.write("other.rdb.imported")
+        self.start()
+        self.assertEqual(call("GET", "own"), b"1")
+
     def test_an_empty_or_damaged_dump_replaces_nothing(self):
         with self.running():
             self.assertEqual(call("SET", "own", 1), "OK")
