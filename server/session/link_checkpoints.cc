@@ -8,7 +8,7 @@
 
 #include "base/parse_number.h"
 #include "base/wire.h"
-#include "server/command/args/glob.h"
+#include "base/pattern/glob.h"
 #include "server/command/pubsub/handlers.h"
 #include "server/replica/replica.h"
 
