@@ -26,8 +26,8 @@ FIRST_PAUSE_S = 0.25  # it doubles within a test, so that the long tests do not 
 # In these units, subscriptions, revoked logins or a node's own statistics carry over from one test to the next.
 UNDISTURBED_UNITS = re.compile(r"unit/(acl|auth|pubsub|tracking|introspection|info|slowlog|latency-monitor|querybuf|limits|pause|lazyfree)")
 UNDISTURBED_CODE = (
-    r"subscribe|\bmonitor\b",  # a failover closes the connection
-    r"\bwatch\b",  # a failover aborts the transaction
+    r"subscribe|\bmonitor\b",  # a failover can close the connection
+    r"\bwatch\b",  # a failover can abort the transaction
     r"\bclient (id|list|info|kill|unblock|pause)|(script|function) kill",  # the server's connections
     r"\[s (?!blocked_clients)|\br info|(cmd|error)r?stat|object (idletime|freq)",  # a node's statistics
     r"config[ _]set (?!\S+-max-(ziplist|listpack|intset))|\bdebug ",  # a node's settings

@@ -76,7 +76,7 @@ class DryRuns(RunbookTestCase):
         def versions():
             return {shard_state(shard)["cluster_version"] for shard in self.shards.values()}
 
-        old = newest_cluster_version() - 1
+        old = 2  # the last version whose nodes have no dry run
         self.firewall = Firewall(self)
         self.start(3, flags=[f"--max_cluster_version={old}"])
         self.refused("upgrade finish --dry_run", "upgrade it first")
@@ -91,7 +91,7 @@ class DryRuns(RunbookTestCase):
         self.assertEqual(versions(), {old})
         self.firewall.block()
         self.must("upgrade finish")
-        self.assertEqual(versions(), {old + 1})
+        self.assertEqual(versions(), {newest_cluster_version()})
 
     def test_changes(self):
         self.start(2)
