@@ -275,6 +275,14 @@ TEST(PeerMessages, HealthFieldsOfVersion3) {
   expect_frozen("shard summary with a slot conflict", summary, encode_summary, decode_summary, 3);
 }
 
+// Older releases ignore this field, so it needs no new cluster version.
+TEST(PeerMessages, DumpProblem) {
+  NodeReport report;
+  report.dump_problem = "dump";
+  expect_frozen("node report with a dump problem", report, encode_node_report, decode_node_report,
+                3);
+}
+
 TEST(PeerMessages, SideMessagesOfMembers) {
   expect_frozen("digest report", DigestReport{1, {2, 3}}, encode_digest_report,
                 decode_digest_report);
