@@ -301,8 +301,9 @@ Result<std::string> run_action(std::optional<ClusterAdmin>& cluster, RaftGroups&
 Result<RaftGroups> reach_superseded(const JoinPlan& plan, ShardAdmin& successor) {
   RaftGroups shards;
   for (const ShardReport& report : plan.stopping) {
-    shards.push_back(
-        RAFTKV_TRY(ShardAdmin::open(client_addresses(report.self), successor.timeout())));
+    // Only the leader is asked: a standby that now leads a new shard is still listed as a member.
+    const std::vector<Address> leader{client_addresses(report.self).front()};
+    shards.push_back(RAFTKV_TRY(ShardAdmin::open(leader, successor.timeout())));
     if (const auto linked = check_links(std::vector{&successor}, std::vector{&shards.back()});
         !linked) {
       return std::unexpected(
