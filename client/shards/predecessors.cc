@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "client/address.h"
+#include "client/admin/known_error.h"
 #include "client/admin/node_status.h"
 #include "storage/archive/shard_files.h"
 
@@ -37,6 +38,12 @@ bool belongs_to(const NodeStatus& node, const Topology& cluster) {
          std::ranges::any_of(cluster.shards, [&node](const auto& entry) {
            return entry.second.shard_id == node.shard_id;
          });
+}
+
+// For a node that is not up. A stalled process and one with other TLS settings still accept the
+// connection, and may be serving other clients.
+bool may_be_running(const NodeStatus& node) {
+  return node.refused || (node.known_error != nullptr && node.known_error != &kNotRaftkv);
 }
 
 // Queries, in parallel, the nodes of `cluster` that are not yet in `asked`, and adds them to it.
@@ -120,7 +127,7 @@ void probe_predecessor(PredecessorFacts& cluster, const std::vector<ShardAdmin>&
   for (std::vector<NodeStatus> nodes; !(nodes = query_new_nodes(known, asked, timeout)).empty();) {
     for (const NodeStatus& node : nodes) {
       if (!node.up()) {
-        (node.refused ? cluster.unconfirmed : cluster.unreachable).push_back(node.address);
+        (may_be_running(node) ? cluster.unconfirmed : cluster.unreachable).push_back(node.address);
       } else if (belongs_to(node, known)) {
         bool& answered = has_leader[node.shard_id];
         answered = answered || probe_group(node, timeout, known, cluster);

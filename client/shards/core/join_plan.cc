@@ -209,7 +209,7 @@ Result<> plan_supersession(const PredecessorFacts& cluster, JoinPlan& plan) {
         fmt::format("  unreachable, so keep them stopped: {}\n", address_list(cluster.unreachable));
   if (!cluster.unconfirmed.empty()) {
     plan.risks.push_back(
-        {fmt::format("the old nodes at {} are running, but have no leader or reject the login, so "
+        {fmt::format("the old nodes at {} are running, but have no leader or cannot be queried, so "
                      "this command cannot confirm that they stop serving",
                      address_list(cluster.unconfirmed)),
          "Stop them"});

@@ -44,7 +44,7 @@ struct PredecessorFacts {
   bool is_named = false;
   // Its nodes are contacted only with --supersede. Those that have stopped serving are in no list.
   std::vector<ShardReport> serving{};
-  std::vector<Address> unconfirmed{};  // running, but without a leader, or rejecting the login
+  std::vector<Address> unconfirmed{};  // running, but without a leader, or cannot be queried
   std::vector<Address> unreachable{};
 };
 

@@ -250,6 +250,15 @@ class Superseding(RunbookTestCase):
         self.change("create --force", 1, 2)
         self.assertEqual(self.read(), self.expected)
 
+    def test_a_stalled_cluster_is_not_mistaken_for_a_stopped_one(self):
+        original, create = self.start_copy()
+        for group in original.values():
+            group.nodes[0].pause()
+        self.refused(f"{create} --force", "may be running")
+        self.refused(f"{create} --predecessor {self.cluster_id}", "cannot confirm")
+        for group in original.values():
+            group.nodes[0].resume()
+
     def test_a_firewall_fails_the_command_and_a_stopped_shard_does_not(self):
         self.firewall = Firewall(self)
         original, create = self.start_copy()
