@@ -12,6 +12,7 @@
 #include <csignal>
 #include <filesystem>
 #include <fstream>
+#include <functional>
 #include <iomanip>
 #include <map>
 #include <sstream>
@@ -135,9 +136,30 @@ Result<> sync_parent(const std::string& path) {
   return storage::sync_directory(("." / fs::path(path)).parent_path());
 }
 
-std::string name_for_original(const std::string& path) {
+// Compares every byte, unlike a fingerprint, because the original is about to be replaced. Syncs
+// the copy, whose writer may have crashed.
+bool is_durable_copy(const std::string& original, const std::string& copy) {
+  constexpr int kFlags = O_RDONLY | O_NONBLOCK | O_CLOEXEC;
+  constexpr size_t kBlockBytes = size_t{64} << 10;
+  const Descriptor first(::open(original.c_str(), kFlags));
+  const Descriptor second(::open(copy.c_str(), kFlags | O_NOFOLLOW));
+  std::string expected(kBlockBytes, '\0');
+  std::string actual(kBlockBytes, '\0');
+  while (true) {
+    const ssize_t bytes = ::read(first.get(), expected.data(), kBlockBytes);
+    if (bytes < 0 || ::read(second.get(), actual.data(), kBlockBytes) != bytes ||
+        actual != expected)
+      return false;
+    if (bytes == 0) return ::fsync(second.get()) == 0 && sync_parent(copy).has_value();
+  }
+}
+
+// The first name that is free or already has a copy. Otherwise, each run would add another copy of
+// a file that cannot be replaced, such as a mount point.
+std::string name_for_original(const std::string& path,
+                              const std::function<bool(const std::string&)>& has_copy) {
   std::string name = path + ".original";
-  for (int number = 2; may_exist(name); ++number)
+  for (int number = 2; may_exist(name) && !has_copy(name); ++number)
     name = fmt::format("{}.original-{}", path, number);
   return name;
 }
@@ -153,6 +175,16 @@ Result<> link_or_copy(const std::string& from, const std::string& to) {
   const int reason = error ? error.value() : errno;
   ::unlink(to.c_str());
   return file_operation_error("preserve", from, reason);
+}
+
+Result<> copy_to_new_folder(const std::vector<std::string>& files, const std::string& folder) {
+  if (::mkdir(folder.c_str(), 0700) != 0) return file_operation_error("create", folder);
+  Result<> kept = sync_parent(folder);
+  for (const std::string& file : files) {
+    if (kept && may_exist(file)) kept = link_or_copy(file, folder / fs::path(file).filename());
+  }
+  if (std::error_code unused; !kept) fs::remove_all(folder, unused);
+  return kept;
 }
 
 Result<> rename_draft(const std::string& path) {
@@ -359,8 +391,9 @@ Result<> RedisFiles::preserve_dump() {
   const std::string print = dump_fingerprint();
   if (record_.dump.is_own(print)) record_.dump.accept(print);  // it may be only pending
   if (print.empty() || record_.dump.is_own(print) || print == preserved_dump_) return {};
-  const std::string original = name_for_original(paths_.dump);
-  RAFTKV_TRY(link_or_copy(paths_.dump, original));
+  const std::string original = name_for_original(
+      paths_.dump, [this](const std::string& name) { return is_durable_copy(paths_.dump, name); });
+  if (!may_exist(original)) RAFTKV_TRY(link_or_copy(paths_.dump, original));
   preserved_dump_ = print;
   LOG(WARNING) << "replacing " << paths_.dump << "; the original is kept as " << original;
   return {};
@@ -393,14 +426,13 @@ Result<> RedisFiles::withdraw_dump() {
 Result<> RedisFiles::preserve_aof(const std::vector<std::string>& files) {
   const std::string print = aof_fingerprint();
   if (print == preserved_aof_) return {};
-  const std::string folder = name_for_original(paths_.single_aof);
-  if (::mkdir(folder.c_str(), 0700) != 0) return file_operation_error("create", folder);
-  Result<> kept = sync_parent(folder);
-  for (const std::string& file : files) {
-    if (kept && may_exist(file)) kept = link_or_copy(file, folder / fs::path(file).filename());
-  }
-  if (std::error_code unused; !kept) fs::remove_all(folder, unused);
-  RAFTKV_TRY(kept);
+  const std::string folder =
+      name_for_original(paths_.single_aof, [&files](const std::string& name) {
+        return std::ranges::all_of(files, [&name](const std::string& file) {
+          return !may_exist(file) || is_durable_copy(file, name / fs::path(file).filename());
+        });
+      });
+  if (!may_exist(folder)) RAFTKV_TRY(copy_to_new_folder(files, folder));
   preserved_aof_ = print;
   LOG(WARNING) << "replacing the append-only files; the originals are kept in " << folder;
   return {};

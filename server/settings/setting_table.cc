@@ -416,8 +416,9 @@ constexpr SettingSpec kSettingSpecs[] = {
      .max = 600'000,
      .scale = 1000,
      .field = FIELD(replica.raft.disk_stall_us),
-     .meaning = "The leader steps down if a disk write stalls for this long. Elections and "
-                "leadership transfers tolerate any fsync latency below this value."},
+     .meaning =
+         "The leader steps down if a disk write stalls for this long, unless it is the only "
+         "voter. Elections and leadership transfers tolerate any fsync latency below this value."},
     {.name = "main_thread_stall_ms",
      .default_value = "2000",
      .unit = "ms",
@@ -502,7 +503,8 @@ constexpr SettingSpec kSettingSpecs[] = {
      .field = FIELD(acl_file),
      .meaning =
          "An ACL file, as in Redis. It defines the initial users. Once any user has been changed "
-         "in the running cluster, the file is used only by `ACL LOAD` and `ACL SAVE`."},
+         "in the running cluster, the file is used only by `ACL LOAD` and `ACL SAVE`. A single "
+         "node that replaces `redis-server` applies the file at each start instead."},
     {.name = "acllog_max_len",
      .default_value = "128",
      .unit = "entries",

@@ -26,12 +26,15 @@
 #include "server/recovery/dump_reader.h"
 #include "server/recovery/start_decision.h"
 #include "server/replica/format/payload.h"
+#include "server/replica/group/used_ids.h"
 #include "server/settings/machine_memory.h"
+#include "storage/archive/archive.h"
 #include "storage/disk/file_error.h"
 #include "storage/disk/replace_file.h"
 #include "storage/disk/sync_directory.h"
 #include "storage/log/identity.h"
 #include "storage/log/rocksdb/log_view.h"
+#include "storage/snapshot/snapshot_store.h"
 
 namespace raftkv::server {
 namespace {
@@ -77,6 +80,42 @@ void examine_log(const std::string& data_dir, raft::Index index, StartFacts& fac
         return true;
       });
   facts.has_unsaved_writes |= !read;
+}
+
+// Finds the present and former members whose log entries have been compacted.
+bool snapshots_show_other_members(const std::string& data_dir) {
+  std::error_code error;
+  for (std::filesystem::directory_iterator it(data_dir + "/snapshots", error), end;
+       !error && it != end; it.increment(error)) {
+    storage::SnapshotId id;
+    if (!storage::parse_snapshot_name(it->path().filename().string(), id)) continue;
+    const auto header = storage::read_snapshot_header(it->path().string());
+    if (!header) continue;
+    const raft::Membership& members = header->meta.membership;
+    if (members.contexts.size() > 1 || !UsedIds(members).empty()) return true;
+  }
+  return false;
+}
+
+// A second instance cannot be told apart from one whose file names have changed, or whose directory
+// of release 1.2 another instance has claimed.
+void warn_about_other_directories(const std::string& data_dir) {
+  namespace fs = std::filesystem;
+  std::error_code error;
+  for (fs::directory_iterator it(("." / fs::path(data_dir)).parent_path(), error), end;
+       !error && it != end; it.increment(error)) {
+    const std::string other = it->path().string();
+    std::error_code unused;
+    if (!fs::exists(other + kRedisStyleMarker, unused) || fs::equivalent(other, data_dir, unused))
+      continue;
+    LOG(WARNING) << fmt::format(
+        "STARTING WITH A NEW DATA DIRECTORY, {0}. The data in {1} is not loaded, because each "
+        "combination of dbfilename, appendfilename and appenddirname has its own directory. This "
+        "is expected if that data belongs to another instance. To use it for this instance "
+        "instead, stop the nodes that use either directory, and run "
+        "'cp {0}{2} {1} && touch {1}{3} && mv {0} {0}.unused && mv {1} {0}'",
+        shell_word(data_dir), shell_word(other), kRedisStyleMarker, kKeepChoice);
+  }
 }
 
 StartFacts::File classify_file(const std::string& print, const KnownVersions& known) {
@@ -184,6 +223,7 @@ void RedisAdoption::gather_facts(bool only_checks) {
   if (!has_data() || decide_start(facts_).action <= Action::kServeAndPostpone) return;
   examine_log(config_.data_dir,
               record_.saved.shard_id == identity_.shard_id ? record_.saved.index : 0, facts_);
+  if (snapshots_show_other_members(config_.data_dir)) facts_.node = Node::kClustered;
 }
 
 Result<> RedisAdoption::load(bool only_checks) {
@@ -393,6 +433,7 @@ Result<> RedisAdoption::carry_out() {
                     paths_.dump, config_.data_dir));
   }
   RAFTKV_TRY(mark_redis_style(config_));
+  if (config_.redis.adopts_data && !has_data()) warn_about_other_directories(config_.data_dir);
   warn_about_unloaded_files();
   record_.may_lower_maxmemory |= !has_data();
   if (decision_.action == Action::kImport) RAFTKV_TRY(import());

@@ -184,6 +184,40 @@ class ChangedFiles(WithFiles):
         self.start()
         self.assertEqual(call("GET", "own"), b"1")
 
+    def test_a_new_directory_beside_another_is_announced(self):
+        with self.running("--save", "") as node:
+            self.assertEqual(call("SET", "own", 1), "OK")
+        self.assertNotIn("NEW DATA DIRECTORY", node.log())
+        renamed = "--save", "", "--dbfilename", "new.rdb"
+        with self.running(*renamed) as node:
+            self.assertEqual([call("SET", "own", 2), call("SAVE")], ["OK", "OK"])
+        self.follow(node.log(), "use")
+        self.assertNotIn("NEW DATA DIRECTORY", self.start(*renamed).log())
+        self.assertEqual(call("GET", "own"), b"1")
+
+    def test_identical_originals_are_kept_only_once(self):
+        for _ in range(2):
+            self.write("dump.rdb", "foreign")
+            (self.home / "appendonly.aof").write_bytes(commands("SET x 1"))
+            with self.running(*AOF):
+                self.assertEqual(call("SAVE"), "OK")
+        self.assertEqual(sorted(path.name for path in self.home.glob("*.original*")), ["appendonly.aof.original", "dump.rdb.original"])
+
+    def test_a_member_is_recognized_by_its_snapshot(self):
+        words = [*ONE_LEADER, "--save", "", "--log_tail_entries=0", "--cluster_secret_file=" + self.write("secret", os.urandom(24).hex())]
+        (self.home / "secret").chmod(0o600)
+        record = self.home / "raftkv-data/.redis-files"
+        with self.running(*words):
+            before = record.read_text()
+            join = ["--join", "--shard_id=" + re.search("[0-9a-f]{40}", self.cli("members", "list").stdout)[0]]
+            self.start(*ONE_LEADER, words[-1], *join, "--node_id=2", "--data_dir=n2", f"--listen={HOST}:7002", awaited="is running release")
+            self.assertEqual(self.cli("members", "add", "--id", "2", "--client", f"{HOST}:7002", "--peer", f"{HOST}:17002").returncode, 0)
+            for number in range(3):
+                self.assertEqual([call("SET", "own", number), call("SAVE")], ["OK", "OK"])
+        record.write_text(before)  # release 1.2 does not update it
+        self.write("dump.rdb", "changed")
+        self.start(*words, awaited="dump.rdb is not loaded")
+
     def test_an_empty_or_damaged_dump_replaces_nothing(self):
         with self.running():
             self.assertEqual(call("SET", "own", 1), "OK")
