@@ -153,6 +153,7 @@ Task<Result<>> Connection::handshake(IoLoop& loop, Deadline deadline) {
     const short wanted = static_cast<short>(sent ? POLLIN : POLLIN | POLLOUT);
     const short ready = co_await loop.ready(context_->fd, wanted, deadline);
     if (ready == 0 || Clock::now() >= deadline) {
+      timed_out_ = true;
       co_return std::unexpected("handshake timed out; the server may not have TLS enabled");
     }
   }

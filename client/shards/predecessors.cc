@@ -101,11 +101,17 @@ Result<std::vector<PredecessorFacts>> find_predecessors(const std::vector<ShardA
   for (const std::string& name : names) {
     if (by_id.contains(name)) {
       by_id.at(name).is_named = true;
-    } else if (std::ranges::none_of(groups, [&name](const ShardAdmin& group) {
-                 // An earlier run of the same command has recorded this ID.
+    } else if (std::ranges::any_of(groups, [&name](const ShardAdmin& group) {
                  return group.is_connected() &&
                         group.record().topology.predecessors.supersedes(name);
                })) {
+      // Shards that have joined keep only the peer addresses of their predecessors.
+      return std::unexpected(
+          "cluster " + name +
+          " is already superseded, but its ID no longer suffices to confirm that it has stopped "
+          "serving. Pass --predecessor with one of its addresses or an .rdb file from its backup, "
+          "or stop its nodes and omit --predecessor");
+    } else {
       const auto record = read_predecessor(name, groups.front().timeout());
       if (!record) return std::unexpected("--predecessor " + name + ": " + record.error().text);
       add(*record).is_named = true;

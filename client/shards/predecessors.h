@@ -11,7 +11,7 @@
 namespace raftkv::client {
 
 // Returns the clusters in `names`, and the one from which `groups` were restored. A name is an
-// address, an .rdb file, or the ID of the latter cluster.
+// address, an .rdb file, or, until all groups have joined, the ID of the latter cluster.
 Result<std::vector<PredecessorFacts>> find_predecessors(const std::vector<ShardAdmin>& groups,
                                                         const std::vector<std::string>& names);
 

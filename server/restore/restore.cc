@@ -109,12 +109,16 @@ RestoredFiles restore_cluster(const RestorePlan& plan, const std::string& out) {
 }
 
 // The file depends only on this shard's archive, so all its nodes get the same one even while the
-// other shards are being backed up.
+// other shards are being backed up; joining resolves overlapping slots as the plan does. The
+// exception is a shard that was alone, because it would serve all slots without joining.
 RestoredFiles restore_shard(const RestorePlan& plan, const RestoreRequest& request,
                             StagedFile& single) {
   const ArchivedShard* archive = RAFTKV_TRY(select_shard(plan, request));
   if (!archive->target) return Failure(archive->target.error());
   auto state = RAFTKV_TRY(single.load(*archive->history, *archive->target, /*shard=*/0));
+  if (single.record.is_alone() && plan.completeness && plan.shards.size() > 1 &&
+      plan.shards.contains(1) && &plan.archives[plan.shards.at(1)] == archive)
+    single.record.topology = plan.topology;
   RAFTKV_TRY(single.stage(std::move(state)));
   if (const SlotSet owned = single.record.owned(); single.file.shard != 0 && !owned.empty())
     single.file.slots = {{owned, single.file.unix_us / 1000}};
@@ -158,9 +162,11 @@ class SlotRestore {
       state->machine.change_rules().set(part.rules, databases.undo());
     }
     result.record = final_record();
-    result.file.slots = restored_;
     if (const SlotSet missing = wanted_ - result.record.owned(); !missing.empty())
-      result.file.slots.push_back({.slots = missing});
+      restored_.push_back({.slots = missing});
+    result.file.slots = restored_;
+    // 'shards replace' trusts that no archive has a newer state of the slots in this list.
+    if (unread_.empty()) result.record.restored = restored_;
     result.file.warnings = warnings_;
     RAFTKV_TRY(result.stage(std::move(state)));
     RAFTKV_TRY(publish(result, plan_));
@@ -223,8 +229,6 @@ class SlotRestore {
     }
     known.slots.assign(record.owned() - found, {});
     known.slots.assign(found, {.shard = call_.shard, .epoch = 1});
-    // 'shards replace' trusts that no archive has a newer state of the slots in this list.
-    if (unread_.empty()) record.restored = restored_;
     return record;
   }
 

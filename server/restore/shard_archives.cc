@@ -240,6 +240,17 @@ Result<std::vector<ArchiveFacts>> read_archive_facts(const std::vector<History>&
   for (const History& history : all)
     archives.push_back(
         RAFTKV_TRY(read_facts(history, request, all.size() > 1 && request.shard == 0)));
+  const auto is_only_shard = [](const ArchiveFacts& facts) {
+    return facts.state && facts.state->record.number == 1 && facts.state->record.is_alone();
+  };
+  if (request.shard != 1 || std::ranges::none_of(archives, is_only_shard)) return archives;
+  // Only the other archives can tell whether shards were added later, and which slots they took.
+  RestoreRequest whole = request;
+  whole.shard = 0;
+  for (ArchiveFacts& facts : archives) {
+    if (facts.state) continue;
+    facts = RAFTKV_TRY(read_facts(*facts.history, whole, /*names_shard=*/false));
+  }
   return archives;
 }
 

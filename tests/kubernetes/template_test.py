@@ -229,6 +229,16 @@ class Template(unittest.TestCase):
     def test_the_join_job_names_the_predecessors(self):
         self.assertRegex(self.run_join_job(True, "detached", "a:1 b:2"), "^shards create --supersede --predecessor a:1 --predecessor b:2 raftkv")
 
+    def test_the_join_job_repeats_a_supersession_that_failed_after_the_join(self):
+        stubs = """SHARDS=2 SUPERSEDE=true phase=detached
+            use_shard() { :; }; pods() { :; }; leader() { echo pod; }; sleep() { phase=serving; }
+            info_of() { echo "raft_shard_phase:$phase"; }; cli() { echo "$@"; [ $phase = serving ]; }
+        """
+        script = stubs + (CHART / "files/join.sh").read_text().replace("raftkv-cli", "cli")
+        for predecessor, attempts in (("old:1", 2), ("", 1)):
+            output = subprocess.check_output(["sh", "-c", f"PREDECESSOR={predecessor}\n{script}"], text=True, timeout=60)
+            self.assertEqual(output.count("shards create --supersede"), attempts, output)
+
     def test_the_restore_job_gets_the_cluster_id(self):
         (container,) = pods(render({"bootstrap": in_hours(1), "restore.claim": "old", "restore.clusterId": "a" * 40}))["restore"]["containers"]
         self.assertIn({"name": "CLUSTER_ID", "value": "a" * 40}, container["env"])

@@ -1,5 +1,6 @@
 """Conflicts between shards are reported, dry runs predict failures, and the printed advice keeps the only copy of a key."""
 
+import glob
 import os
 import re
 import shutil
@@ -237,7 +238,8 @@ class Superseding(RunbookTestCase):
         self.assertIn(f"  shard 2 stops serving: {original[2].node_list}", summary)
         self.assertEqual(self.must(create).splitlines()[:-1], summary)
         self.assertEqual([shard_state(group)["phase"] for group in original.values()], ["detached"] * 2)
-        self.must(create)
+        self.refused(create, "no longer suffices to confirm")
+        self.must(create.replace(self.cluster_id, original[1].node_list))
 
         original[1].kill_all()
         original[1].start()
@@ -256,6 +258,7 @@ class Superseding(RunbookTestCase):
             group.nodes[0].pause()
         self.refused(f"{create} --force", "may be running")
         self.refused(f"{create} --predecessor {self.cluster_id}", "cannot confirm")
+        self.assertIn("accepts connections", self.cli(f"doctor --tls --insecure --nodes {original[1].node_list}")[1], "a stalled handshake")
         for group in original.values():
             group.nodes[0].resume()
 
@@ -443,6 +446,33 @@ class Advice(RunbookTestCase):
         self.start_afresh(2, f"--import_rdb={self.folder}/part.rdb")
         self.replace(2)
         self.assertEqual(self.read(), self.backed_up)
+
+    @pytest.mark.ci
+    def test_slots_that_no_archive_has_are_not_searched_for_twice(self):
+        self.start(2)
+        self.write(b"first")
+        self.back_up()
+        self.must("shards move 0-4095 --to 2")
+        shutil.rmtree(*glob.glob(f"{self.folder}/archive/*{self.shards[2].shard_id()}"))
+        self.start_afresh(2, self.restore(2, "--slots 0-4095,8192-16383"))
+        self.assertNotIn("no record of receiving", self.cli(f"shards replace {self.sharded.address_of(2)} --dry_run")[1])
+        self.replace(2)
+        self.assertEqual(self.read(), self.backed_up | dict.fromkeys(keys_in("8192-16383")))
+
+    @pytest.mark.ci
+    def test_a_shard_that_was_backed_up_alone_gets_only_its_planned_slots(self):
+        self.start(2)
+        self.write(b"first")
+        self.must("shards remove 2")
+        self.stop(2)
+        del self.shards[2]
+        self.must("backup --to archive")
+        self.sharded.add(3)
+        self.must("shards move 0-4095 --to 3")
+        self.must("backup --to later")
+        shutil.move(*glob.glob(f"{self.folder}/later/*{self.shards[3].shard_id()}"), f"{self.folder}/archive")
+        self.assertIn("shard 1: 12288 slots", self.must("restore archive --plan"))
+        self.assertIn("4096-16383", self.must("restore archive --shard 1 --out one.rdb"))
 
     def test_one_shard_without_any_copy_does_not_block_the_others(self):
         self.start(3)

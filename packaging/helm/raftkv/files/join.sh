@@ -37,11 +37,18 @@ has_survivor() {
   return 1
 }
 
+# The command can fail after the shards have joined, if a predecessor keeps serving. Its addresses then stay in $unconfirmed.
+# shellcheck disable=SC2086 # the flags are split into words
+create_cluster() {
+  case "$flags" in --supersede*--predecessor*) unconfirmed="$*" ;; esac
+  raftkv-cli shards create $flags "$@" && unconfirmed=''
+}
+
 # shellcheck disable=SC2086 # the lists are split into words
 join_shards() {
   survey || return
   flags=''
-  if [ -n "$restored$unsharded" ]; then
+  if [ -n "$restored$unsharded$unconfirmed" ]; then
     [ "$SUPERSEDE" != true ] || flags=--supersede
     for name in $PREDECESSOR; do flags="$flags --predecessor $name"; done
   fi
@@ -49,9 +56,11 @@ join_shards() {
     echo "Shard $outdated was superseded, replaced or reverted, so this job will not make it serve again. Run 'raftkv-cli doctor'."
     return 1
   elif [ -n "$founds" ]; then
-    raftkv-cli shards create $flags $all || return
+    create_cluster $all || return
   elif [ -n "$unsharded" ]; then
-    raftkv-cli shards create $flags "$unsharded" || return
+    create_cluster "$unsharded" || return
+  elif [ -n "$unconfirmed" ]; then
+    create_cluster $unconfirmed || return
   elif [ -n "$recovered" ]; then
     raftkv-cli shards replace $recovered --yes_i_accept_data_loss || return
   fi
@@ -63,6 +72,6 @@ join_shards() {
   raftkv-cli shards
 }
 
-unbalanced=
+unbalanced='' unconfirmed=''
 # Pods may take long to start, and each step is safe to repeat.
 until join_shards; do sleep 5; done
