@@ -71,10 +71,10 @@ std::vector<std::string> texts_in(const std::string& directory, const std::strin
 }
 
 void run_as_child(Result<> (*task)(const std::string& directory)) {
-  const char* directory = std::getenv(test::kChildDirectory);
+  const char* directory = std::getenv(raftkv::test::kChildDirectory);
   if (directory == nullptr) GTEST_SKIP() << "not started as a child";
-  test::count_steps_from_here();
-  test::end_child(task(directory) ? test::kFinished : test::kGaveUp);
+  raftkv::test::count_steps_from_here();
+  raftkv::test::end_child(task(directory) ? raftkv::test::kFinished : raftkv::test::kGaveUp);
 }
 
 TEST(RedisFilesChild, DISABLED_Saves) {
@@ -85,8 +85,8 @@ TEST(RedisFilesChild, DISABLED_Imports) {
   run_as_child(adopt_in);
 }
 
-void check_after_saving(const std::string& directory, const test::Life&,
-                        const std::optional<test::StepAt>&) {
+void check_after_saving(const std::string& directory, const raftkv::test::Life&,
+                        const std::optional<raftkv::test::StepAt>&) {
   EXPECT_THAT(text_of(directory + "/dump.rdb"), testing::AnyOf("old data", "new data"));
   const RedisFiles files = open_redis_files(config_in(directory)).value();
   if (!files.aof_is_placeholder()) {
@@ -101,8 +101,8 @@ void check_after_saving(const std::string& directory, const test::Life&,
   EXPECT_THAT(texts_in(directory, "/removed-"), testing::IsEmpty());
 }
 
-void check_after_importing(const std::string& directory, const test::Life&,
-                           const std::optional<test::StepAt>&) {
+void check_after_importing(const std::string& directory, const raftkv::test::Life&,
+                           const std::optional<raftkv::test::StepAt>&) {
   using testing::ElementsAre;
   using testing::HasSubstr;
   ASSERT_EQ(adopt_in(directory), Result<>());
@@ -111,36 +111,38 @@ void check_after_importing(const std::string& directory, const test::Life&,
   EXPECT_THAT(texts_in(directory, "/removed-2/snapshots/"), testing::IsEmpty());
 }
 
-void save_with_faults(test::Fault fault) {
-  const test::Folder original;
+void save_with_faults(raftkv::test::Fault fault) {
+  const raftkv::test::Folder original;
   make_imported_node(original.path());
-  EXPECT_GT(
-      test::at_every_step(fault, "RedisFilesChild.DISABLED_Saves", original, check_after_saving)
-          .size(),
-      20);
-}
-
-TEST(RedisFilesSteps, AKillDuringASaveLosesNothing) {
-  save_with_faults(test::Fault::kKill);
-}
-
-TEST(RedisFilesSteps, AKillDuringAnImportLosesNothing) {
-  const test::Folder original;
-  make_imported_node(original.path());
-  std::ofstream(original.path() + "/appendonlydir/" + kIncrement) << set_command('b');
-  EXPECT_GT(test::at_every_step(test::Fault::kKill, "RedisFilesChild.DISABLED_Imports", original,
-                                check_after_importing)
+  EXPECT_GT(raftkv::test::at_every_step(fault, "RedisFilesChild.DISABLED_Saves", original,
+                                        check_after_saving)
                 .size(),
             20);
 }
 
-class RedisFilesFailure : public testing::TestWithParam<test::Fault> {};
+TEST(RedisFilesSteps, AKillDuringASaveLosesNothing) {
+  save_with_faults(raftkv::test::Fault::kKill);
+}
+
+TEST(RedisFilesSteps, AKillDuringAnImportLosesNothing) {
+  const raftkv::test::Folder original;
+  make_imported_node(original.path());
+  std::ofstream(original.path() + "/appendonlydir/" + kIncrement) << set_command('b');
+  EXPECT_GT(
+      raftkv::test::at_every_step(raftkv::test::Fault::kKill, "RedisFilesChild.DISABLED_Imports",
+                                  original, check_after_importing)
+          .size(),
+      20);
+}
+
+class RedisFilesFailure : public testing::TestWithParam<raftkv::test::Fault> {};
 
 TEST_P(RedisFilesFailure, AFailedSaveLosesNothing) {
   save_with_faults(GetParam());
 }
 
-INSTANTIATE_TEST_SUITE_P(Steps, RedisFilesFailure, test::failures(), test::failure_name);
+INSTANTIATE_TEST_SUITE_P(Steps, RedisFilesFailure, raftkv::test::failures(),
+                         raftkv::test::failure_name);
 
 }  // namespace
 }  // namespace raftkv::server
