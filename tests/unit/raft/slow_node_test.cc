@@ -75,15 +75,22 @@ TEST(SlowNode, ATransferToAHungDiskEnds) {
 }
 
 TEST(SlowNode, ALeaderSurvivesAWriteThatTakesThreeOfItsUsualSyncs) {
+  Cluster cluster(3);
+  cluster.make_leader(1)[1].set_autosync(false);
+  for (const uint64_t syncs : {1, 3, 4}) {
+    ASSERT_TRUE(cluster[1].propose("a"));
+    EXPECT_EQ(cluster.run(syncs * kSlowSync)[1]->is_leader(), syncs <= 3);
+    cluster[1].sync();
+  }
+}
+
+TEST(SlowNode, ASoleVoterRemainsTheLeaderWhileItsDiskHangs) {
   Host host(options_for(1, {1}), kStart);
   host.pump();
   host.set_autosync(false);
-  for (const uint64_t syncs : {1, 3, 4}) {
-    ASSERT_TRUE(host.propose("a"));
-    host.advance(syncs * kSlowSync);
-    EXPECT_EQ(host->is_leader(), syncs <= 3);
-    host.sync();
-  }
+  ASSERT_TRUE(host.propose("a"));
+  host.advance(10 * kSlowSync);
+  EXPECT_TRUE(host->is_leader());
 }
 
 TEST(SlowNode, KnowsForHowLongItsDiskHasFinishedNoWrite) {
