@@ -11,6 +11,7 @@ import pytest
 
 from scripts.dev.select_tests import PLATFORM_TESTS
 from tests.harness import tolerance
+from tests.harness.beside_redis import newer_server
 from tests.harness.cluster import ROOT, TIME_FACTOR, ClusterTestCase, die_with_parent
 from tests.harness.own_network import enter_own_network
 from tests.harness.tiers import TIERS, tier_of, tiers_in
@@ -84,6 +85,12 @@ def class_cleanup_errors(request):
     yield
     for _, error, _ in getattr(request.cls, "tearDown_exceptions", ()):
         raise error
+
+
+@pytest.fixture
+def newer_servers():
+    """Installs Redis 8 and Valkey 9 in advance, because a case in its own network cannot download them."""
+    newer_server("redis")
 
 
 def pytest_exception_interact(node):

@@ -3,8 +3,6 @@
 import os
 import re
 import shlex
-import shutil
-import subprocess
 import time
 import unittest
 
@@ -12,8 +10,8 @@ import pytest
 
 from tests.chaos.migration import Migrate, Source, cli
 from tests.chaos.migration_writes import migrate_any_writes
-from tests.harness.cluster import BUILD_DIR, ONE_LEADER, Cluster, until
-from tests.integration.commands.differential_newer_test import INSTALL
+from tests.harness.beside_redis import newer_server
+from tests.harness.cluster import ONE_LEADER, Cluster, until
 from tests.integration.operations import migration_test
 
 pytestmark = pytest.mark.long
@@ -195,24 +193,17 @@ class DocumentedWrites(unittest.TestCase):
             accepted, names = migrate_any_writes(self, cluster, program, commands=15_000, seed=1, say=lambda text: None)
         self.assertGreater(len(accepted), 0.9 * len(names))
 
-    def newer_server(self, name):
-        program = os.path.join(BUILD_DIR, "newer_servers", name, "bin", f"{name}-server")
-        if not os.path.exists(program) and not shutil.which("micromamba"):
-            self.skipTest("micromamba is needed to install the server")
-        subprocess.run([INSTALL], env={**os.environ, "RAFTKV_BUILD_DIR": BUILD_DIR}, check=True)
-        return program
-
     def test_debians_redis(self):
         self.run_with(None)
 
     def test_redis_8(self):
-        self.run_with(self.newer_server("redis"))
+        self.run_with(newer_server("redis"))
 
     def test_valkey_9(self):
-        self.run_with(self.newer_server("valkey"))
+        self.run_with(newer_server("valkey"))
 
     def test_a_field_that_has_expired_at_valkey_is_not_revived(self):
-        source = Source(self, self.newer_server("valkey"), config="enable-debug-command yes\n")
+        source = Source(self, newer_server("valkey"), config="enable-debug-command yes\n")
         theirs = source.servers[0]
         theirs.call("DEBUG", "SET-ACTIVE-EXPIRE", 0)
         with Cluster(1, ONE_LEADER) as cluster:

@@ -224,9 +224,11 @@ class Scenarios(unittest.TestCase):
         self.run_seeds(debian_redis(), range(100))
 
     @pytest.mark.long
+    @pytest.mark.usefixtures("newer_servers")
     def test_redis_8(self):
         self.run_seeds(newer_server("redis"), range(100, 200))
 
     @pytest.mark.long
+    @pytest.mark.usefixtures("newer_servers")
     def test_valkey_9(self):
         self.run_seeds(newer_server("valkey"), range(200, 300))

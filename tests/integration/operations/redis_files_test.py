@@ -283,14 +283,26 @@ class AppendOnlyFiles(WithFiles):
     def test_a_base_with_commands(self):
         self.check_each_type("--aof-use-rdb-preamble", "no")
 
+    @pytest.mark.long
+    @pytest.mark.usefixtures("newer_servers")
     def test_the_formats_of_redis_8(self):
         self.check_each_type(more=[f"HPEXPIREAT hash {FAR} FIELDS 1 f"], program=newer_server("redis"))
 
+    @pytest.mark.long
+    @pytest.mark.usefixtures("newer_servers")
     def test_the_formats_of_valkey_9(self):
         self.check_each_type(more=[f"HPEXPIREAT hash {FAR} FIELDS 1 f"], program=newer_server("valkey"))
 
     def test_whatever_a_stock_server_logs_can_be_replayed(self):
-        for program in None, newer_server("redis"), newer_server("valkey"):
+        self.check_generated_writes(None)
+
+    @pytest.mark.long
+    @pytest.mark.usefixtures("newer_servers")
+    def test_whatever_newer_servers_log_can_be_replayed(self):
+        self.check_generated_writes(newer_server("redis"), newer_server("valkey"))
+
+    def check_generated_writes(self, *programs):
+        for program in programs:
             with self.redis(*AOF, program=program) as redis:
                 for module in diff_commands, diff_containers, diff_stream, *diff_redis.FAMILIES:
                     generator = module.Generator("1")
