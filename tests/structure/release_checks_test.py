@@ -29,7 +29,7 @@ class TheList(unittest.TestCase):
             for path in re.findall(r"[\w/]+\.(?:sh|py)\b", command):
                 self.assertTrue((ROOT / path).exists(), path)
             # upgrade.sh passes its flags on to chaos.sh.
-            command = re.sub(r"upgrade.sh --from \w+", "chaos.sh", command)
+            command = re.sub(r"upgrade.sh( --from \w+)?", "chaos.sh", command)
             for script, arguments in re.findall(r"(scripts/dev/\w+\.sh)([^&]*)", command):
                 for flag in re.findall(r"--[\w-]+", arguments):
                     self.assertIn(flag, (ROOT / script).read_text(), check.name)
