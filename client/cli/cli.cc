@@ -8,8 +8,8 @@
 #include <ranges>
 #include <utility>
 
-#include "base/closest_word.h"
 #include "base/shard/topology.h"
+#include "base/text/closest_word.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/flags/local_node.h"
 #include "client/cli/flags/password.h"

@@ -26,12 +26,6 @@
 
 namespace raftkv::server {
 
-// Fails with kDiskFull if `data_dir` has no log yet, and its disk would be too full to accept
-// writes once it holds a log and `data_bytes` of imported data.
-Result<> check_room_for_new_log(const std::string& data_dir, uint64_t data_bytes);
-// Likewise, but whether or not the directory has a log.
-Result<> check_free_space(const std::string& data_dir, uint64_t data_bytes);
-
 class NodeStorage {
  public:
   // The references must outlive this object.

@@ -104,11 +104,13 @@ class AofReplay {
   }
 
   Result<> accept(Args args, uint64_t offset) {
-    if (same_word(args[0], "multi") && !transaction_offset_) {
+    const CommandSpec* const spec = CommandTable::instance().find(args[0]);
+    const SessionOperation operation = spec != nullptr ? spec->session : SessionOperation::kNone;
+    if (operation == SessionOperation::kMulti && !transaction_offset_) {
       transaction_offset_ = offset;
     } else if (!transaction_offset_) {
       return apply(args, offset);
-    } else if (!same_word(args[0], "exec")) {
+    } else if (operation != SessionOperation::kExec) {
       queued_.push_back({{args.begin(), args.end()}, offset});
     } else {
       transaction_offset_.reset();
@@ -141,7 +143,9 @@ class AofReplay {
     }
     if (spec->concerns_libraries() && spec->is_write())
       return dump_.libraries.change(spec->scripting, args);
-    if (same_word(args[0], "script") || spec->session == SessionOperation::kPublish) return "";
+    const bool concerns_script_cache = std::string_view(spec->group) == "scripting" &&
+                                       spec->container != nullptr && !spec->concerns_libraries();
+    if (concerns_script_cache || spec->session == SessionOperation::kPublish) return "";
     if (spec->data == nullptr) return kUnsupported;
     // Redis logs PFCOUNT, because it caches the count. A check that has dropped keys cannot run
     // writes.

@@ -11,7 +11,7 @@
 #include <sstream>
 #include <utility>
 
-#include "base/closest_word.h"
+#include "base/text/closest_word.h"
 #include "server/replica/state/shared_settings.h"
 #include "server/settings/machine_memory.h"
 #include "server/settings/settings_file.h"

@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
-#include "base/closest_word.h"
 #include "base/parse_number.h"
+#include "base/text/closest_word.h"
 
 namespace raftkv::client {
 namespace {

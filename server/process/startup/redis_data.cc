@@ -20,7 +20,7 @@
 #include "raft/codec.h"
 #include "server/auth/user_files.h"
 #include "server/command/info/process_memory.h"
-#include "server/process/node_storage.h"
+#include "server/process/startup/log_space.h"
 #include "server/process/startup/redis_limits.h"
 #include "server/recovery/aof_reader.h"
 #include "server/recovery/dump_reader.h"

@@ -315,7 +315,7 @@ class AppendOnlyFiles(WithFiles):
 
     def test_a_single_file_stays_one_in_the_format_of_redis_6(self):
         file = self.home / "appendonly.aof"
-        file.write_bytes(commands(*EACH_TYPE))
+        file.write_bytes(commands(*EACH_TYPE, "SCRIPT LOAD return", "SCRIPT FLUSH"))
         with self.running(*AOF):
             self.assertIn("use BGSAVE", call("BGREWRITEAOF"))
         self.assertEqual((self.home / "appendonly.aof.original/appendonly.aof").read_bytes(), commands(*EACH_TYPE))

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "base/closest_word.h"
+#include "base/text/closest_word.h"
 #include "server/settings/config.h"
 
 namespace raftkv::server {
