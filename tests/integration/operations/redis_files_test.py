@@ -315,10 +315,11 @@ class AppendOnlyFiles(WithFiles):
 
     def test_a_single_file_stays_one_in_the_format_of_redis_6(self):
         file = self.home / "appendonly.aof"
-        file.write_bytes(commands(*EACH_TYPE, "SCRIPT LOAD return", "SCRIPT FLUSH"))
+        original = commands(*EACH_TYPE, "SCRIPT LOAD return", "SCRIPT FLUSH")
+        file.write_bytes(original)
         with self.running(*AOF):
             self.assertIn("use BGSAVE", call("BGREWRITEAOF"))
-        self.assertEqual((self.home / "appendonly.aof.original/appendonly.aof").read_bytes(), commands(*EACH_TYPE))
+        self.assertEqual((self.home / "appendonly.aof.original/appendonly.aof").read_bytes(), original)
         self.assertEqual(file.read_bytes()[:9], b"REDIS0009")
         file.write_bytes(file.read_bytes() + commands("RPUSH list later"))
         with self.running(*AOF), Connection((HOST, 6379)) as ours:
