@@ -70,6 +70,8 @@ std::vector<std::string> texts_in(const std::string& directory, const std::strin
   return texts;
 }
 
+// The two "disabled" cases are not tests: at_every_step() runs them as child processes, with a
+// fault at one step. The prefix hides them from a run of all tests, and they skip without a parent.
 void run_as_child(Result<> (*task)(const std::string& directory)) {
   const char* directory = std::getenv(raftkv::test::kChildDirectory);
   if (directory == nullptr) GTEST_SKIP() << "not started as a child";
