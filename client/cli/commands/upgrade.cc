@@ -5,7 +5,6 @@
 #include <chrono>
 #include <map>
 #include <nlohmann/json.hpp>
-#include <thread>
 
 #include "client/admin/fastest_first.h"
 #include "client/admin/node_status.h"
@@ -60,16 +59,24 @@ std::string versions_as_text(const Versions& versions) {
          "need to roll back, run: raftkv-cli upgrade finish\n";
 }
 
-// A leader trusts a member's last report for 2.5 s, so it may vouch for a node that has just
-// stopped. A node that does not answer here may only be unreachable from this machine, so the
-// leader still decides, but only once that report has expired.
-void outwait_reports_of_stopped_nodes(const std::vector<ProbedShard>& shards) {
-  constexpr std::chrono::seconds kReportLifetimeBound{3};
-  const auto is_up = [](const ProbedShard& shard) {
-    return std::ranges::all_of(query_status(shard.nodes, kNodeTimeout).nodes, &NodeStatus::up);
-  };
-  // No command tells when a report has expired.
-  if (!std::ranges::all_of(shards, is_up)) std::this_thread::sleep_for(kReportLifetimeBound);
+// A leader relies on its members' recent reports, so it may vouch for a node that has just stopped,
+// and then refuse after another shard has finished.
+Result<> confirm_with_members(const Versions& reported, const std::vector<Address>& nodes,
+                              std::chrono::milliseconds timeout) {
+  const ClusterStatus status = query_status(nodes, timeout);
+  std::map<int64_t, int64_t> confirmed;
+  for (const NodeStatus& node : status.nodes) {
+    if (const auto version = node.info.number("raft_cluster_version_supported"))
+      confirmed[static_cast<int64_t>(node.id)] = static_cast<int64_t>(*version);
+  }
+  for (const auto& [id, version] : reported.supported) {
+    if (confirmed.contains(id) && confirmed.at(id) >= version) continue;
+    return std::unexpected(fmt::format(
+        "node {} did not confirm that it runs the new release; start it or remove it, and check "
+        "that 'raftkv-cli status' reaches it from this machine",
+        id));
+  }
+  return {};
 }
 
 constexpr int64_t kLoggedMessagesVersion = 4;
@@ -102,9 +109,8 @@ class UpgradeCommand : public CliCommand {
     // another shard.
     if (is_finish_command_) std::ranges::rotate(*shards, shards->begin() + 1);
     if (is_finish_command_ && (dry_run_ || shards->size() > 1)) {
-      outwait_reports_of_stopped_nodes(*shards);
       for (const ProbedShard& shard : *shards) {
-        if (const auto may = check(shard.nodes, common.timeout()); !may)
+        if (const auto may = check(shard.nodes, shards->size() > 1, common.timeout()); !may)
           return refuse(console, common, *shards, shard.number, may.error().text);
       }
     }
@@ -148,11 +154,13 @@ class UpgradeCommand : public CliCommand {
         });
   }
 
-  Result<> check(const std::vector<Address>& nodes, std::chrono::milliseconds timeout) const {
+  Result<> check(const std::vector<Address>& nodes, bool is_one_of_several,
+                 std::chrono::milliseconds timeout) const {
     constexpr int64_t kDryRunVersion = 3;
     ClusterClient client(fastest_first(nodes, timeout), {.command_timeout = timeout});
     const Versions versions =
         parse_versions(RAFTKV_TRY(client.command({"RAFT.UPGRADE", "STATUS"}, Retry::kRead)));
+    if (is_one_of_several) RAFTKV_TRY(confirm_with_members(versions, nodes, timeout));
     for (const auto& [id, version] : versions.supported) {
       if (version == 0 || version >= kDryRunVersion) continue;
       if (!dry_run_) return {};

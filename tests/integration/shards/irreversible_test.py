@@ -106,7 +106,7 @@ class DryRuns(RunbookTestCase):
             shard.start()
         self.eventually(lambda: self.cli("upgrade finish --dry_run")[0] == 0, "the shards have heard each other")
         self.shards[1].followers()[0].kill()
-        self.refused("upgrade finish", "Nothing was changed")
+        self.refused("upgrade finish", "did not confirm that it runs the new release")
         self.assertEqual([shard_state(shard)["cluster_version"] for shard in self.shards.values()], [old, old])
 
     def test_changes(self):
