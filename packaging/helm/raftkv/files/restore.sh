@@ -24,12 +24,12 @@ case "$FROM" in
   *.rdb) ;;
   *)
     plan="$(raftkv-cli restore --plan --json --from "$FROM" --cluster_id "$CLUSTER_ID" "$@")"
-    planned="$(printf '%s\n' "$plan" | grep -oE '"shard":[0-9]+' | cut -d : -f 2 | xargs)"
+    planned="$(printf '%s\n' "$plan" | grep -oE '"shard":[0-9]+' | cut -d : -f 2)"
     CLUSTER_ID="$(printf '%s\n' "$plan" | sed -E 's/.*"cluster_id":"([^"]*)".*/\1/')"
     ;;
 esac
-if [ "$planned" != "$(seq -s ' ' "$SHARDS")" ]; then
-  echo "The backup has the shards with the numbers $planned, but shards is set to $SHARDS. They must match." >&2
+if [ "$planned" != "$(seq "$SHARDS")" ]; then
+  echo "The backup has the shards with the numbers $(printf %s "$planned" | tr '\n' ' '), but shards is set to $SHARDS. They must match." >&2
   exit 1
 fi
 for shard in $planned; do
