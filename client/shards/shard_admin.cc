@@ -10,6 +10,7 @@
 #include "base/shard/replacement.h"
 #include "client/admin/fastest_first.h"
 #include "client/admin/known_error.h"
+#include "client/connection.h"
 
 namespace raftkv::client {
 namespace {
@@ -30,6 +31,11 @@ Result<ShardReport> read_shard_report(ClusterClient& shard) {
   const std::chrono::milliseconds asked_at = monotonic_ms();
   const auto reply = RAFTKV_TRY(shard.command({"RAFT.SHARD", "STATE"}, Retry::kRead));
   return parse_shard_report(reply, asked_at, monotonic_ms());
+}
+
+bool accepts_connections(const Address& address) {
+  return Connection::connect_without_login(address, TlsOptions(), Clock::now() + kNodeTimeout)
+      .has_value();
 }
 
 Result<ShardAdmin> ShardAdmin::open(std::vector<Address> nodes, std::chrono::milliseconds timeout) {
@@ -107,10 +113,12 @@ Result<GroupFacts> ShardAdmin::facts() {
 // --- all shards ----------------------------------------------------------------------------------
 
 Result<ClusterAdmin> ClusterAdmin::open(std::vector<Address> nodes,
-                                        std::chrono::milliseconds timeout) {
+                                        std::chrono::milliseconds timeout,
+                                        std::set<uint32_t> lost) {
   auto first = ShardAdmin::open(std::move(nodes), timeout);
   if (!first) return std::unexpected(first.error());
   ClusterAdmin all(timeout);
+  all.lost_ = std::move(lost);
   all.topology_ = first->record().topology;
   if (!first->is_connected()) {
     // Only its addresses are used: a restored shard may know handoffs that never were committed.
@@ -148,7 +156,10 @@ void ClusterAdmin::skip_former_group(uint32_t number) {
 
 Result<ShardAdmin> ClusterAdmin::connect(uint32_t number) const {
   const ShardInfo& listed = *topology_.find(number);
-  auto shard = ShardAdmin::open(client_addresses(listed), timeout_);
+  const std::vector<Address> nodes = client_addresses(listed);
+  if (lost_.contains(number) && std::ranges::none_of(nodes, accepts_connections))
+    return std::unexpected(fmt::format("shard {} is unreachable", number));
+  auto shard = ShardAdmin::open(nodes, timeout_);
   if (!shard) return std::unexpected(fmt::format("shard {}: {}", number, shard.error().text));
   if (shard->number() == number &&
       (shard->report().self.shard_id == listed.shard_id || !shard->is_connected() ||

@@ -7,6 +7,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -23,6 +24,8 @@ namespace raftkv::client {
 std::chrono::milliseconds monotonic_ms();
 // A linearizable read, which any member answers. Needs the permission for RAFT.SHARD.
 Result<ShardReport> read_shard_report(ClusterClient& shard);
+// True even if the listening process is stalled. Sends nothing, and waits for up to kNodeTimeout.
+bool accepts_connections(const Address& address);
 
 class ShardAdmin {
  public:
@@ -66,8 +69,9 @@ class ShardAdmin {
 class ClusterAdmin {
  public:
   // Connects to the shard of `nodes`, and then to all shards that any of them lists. Fails only if
-  // the first can't be asked.
-  static Result<ClusterAdmin> open(std::vector<Address> nodes, std::chrono::milliseconds timeout);
+  // the first can't be asked. Does not wait for the shards in `lost` to start.
+  static Result<ClusterAdmin> open(std::vector<Address> nodes, std::chrono::milliseconds timeout,
+                                   std::set<uint32_t> lost = {});
 
   // What the connected shards know together. Empty for a group that has never joined.
   const Topology& topology() const { return topology_; }
@@ -99,6 +103,7 @@ class ClusterAdmin {
   void skip_former_group(uint32_t number);
 
   std::chrono::milliseconds timeout_;
+  std::set<uint32_t> lost_;
   Topology topology_;
   std::map<uint32_t, Result<ShardAdmin>> shards_;
   std::string outdated_nodes_;

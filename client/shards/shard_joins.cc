@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <map>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "base/plural.h"
@@ -322,7 +323,10 @@ Result<JoinReport> join_shards(RaftGroups groups, const JoinRequest& request) {
   std::optional<ClusterAdmin> cluster;
   std::string warnings;
   if (request.options.command != JoinCommand::kCreate) {
-    cluster = RAFTKV_TRY(ClusterAdmin::open(request.nodes, groups.front().timeout()));
+    // The other shards grant a number only if its former group is silent.
+    std::set<uint32_t> lost;
+    for (const ShardAdmin* candidate : select(groups, false)) lost.insert(candidate->number());
+    cluster = RAFTKV_TRY(ClusterAdmin::open(request.nodes, groups.front().timeout(), lost));
     facts.cluster = cluster->topology();
   }
   if (request.options.command == JoinCommand::kAdd) {

@@ -368,6 +368,13 @@ class DryRuns(RunbookTestCase):
         self.refused("shards abort", "shard 3")  # which cannot be told of the result
         self.assertEqual(self.sharded.listing()[2]["importing"], "")
 
+    @pytest.mark.ci
+    def test_a_replacement_does_not_wait_for_the_lost_shard(self):
+        self.start(2)
+        self.stop(2)
+        done = self.sharded.run_cli("shards", "replace", self.sharded.start_shard(2).node_list, "--dry_run", "--timeout_ms=3600000")
+        self.assertEqual(done.returncode, 0, done.stderr)
+
     def test_adding_a_shard_needs_only_shard_1(self):
         self.start(2)
         self.stop(2)
