@@ -10,8 +10,8 @@
 
 namespace raftkv::client {
 
-// Returns the clusters in `names`, and the one from which `groups` were restored. A name is an
-// address, an .rdb file, or, until all groups have joined, the ID of the latter cluster.
+// Returns the clusters in `names`, the one from which `groups` were restored, and those that an
+// earlier run has superseded. A name is an address, an .rdb file, or an ID that `groups` know.
 Result<std::vector<PredecessorFacts>> find_predecessors(const std::vector<ShardAdmin>& groups,
                                                         const std::vector<std::string>& names);
 

@@ -29,6 +29,7 @@ class Firewall:
     def __init__(self, owner):
         self.owner = owner
         self.numbers = {}  # of the shard, by node
+        self.listeners = {}  # by node; they accept connections even while it is down
         self.blocked = set()
         self.connections = {}  # their links, by socket
         self.detours = {}  # the node that a new connection reaches, by the node that was dialed
@@ -38,7 +39,7 @@ class Firewall:
         for node in shard.nodes:
             self.numbers[node] = number
             node.flags.append(f"--peer_listen={INSIDE}:{node.peer_port}")
-            listener = socket.create_server((HOST, node.peer_port))
+            listener = self.listeners[node] = socket.create_server((HOST, node.peer_port))
             self.owner.addCleanup(shut_down, listener)
             threading.Thread(target=self._accept, args=(listener, node), daemon=True).start()
 

@@ -212,7 +212,7 @@ Result<> plan_supersession(const PredecessorFacts& cluster, JoinPlan& plan) {
         {fmt::format("the old nodes at {} are running, but have no leader or cannot be queried, so "
                      "this command cannot confirm that they stop serving",
                      address_list(cluster.unconfirmed)),
-         "Stop them"});
+         "Stop them, or pass --predecessor with a client address at which they answer"});
   }
   return {};
 }

@@ -4,13 +4,14 @@ import glob
 import os
 import re
 import shutil
+import socket
 import subprocess
 from unittest import mock, skipUnless
 
 import pytest
 
 from tests.harness.background_cli import BackgroundCli
-from tests.harness.firewall import Firewall
+from tests.harness.firewall import Firewall, shut_down
 from tests.harness.runbook import RunbookTestCase, keys_in
 from tests.harness.shards import ShardedCluster, shard_state
 from tests.harness.wire import moved_to
@@ -238,7 +239,7 @@ class Superseding(RunbookTestCase):
         self.assertIn(f"  shard 2 stops serving: {original[2].node_list}", summary)
         self.assertEqual(self.must(create).splitlines()[:-1], summary)
         self.assertEqual([shard_state(group)["phase"] for group in original.values()], ["detached"] * 2)
-        self.refused(create, "no longer suffices to confirm")
+        self.must(create)
         self.must(create.replace(self.cluster_id, original[1].node_list))
 
         original[1].kill_all()
@@ -262,6 +263,29 @@ class Superseding(RunbookTestCase):
         for group in original.values():
             group.nodes[0].resume()
 
+    def test_a_cluster_is_found_by_its_peer_ports(self):
+        original, create = self.start_copy()
+        for group in original.values():
+            group.nodes[0].kill()
+        node = original[1].nodes[0]
+        with socket.create_server((node.host, node.peer_port)):
+            self.refused(f"{create} --force", f"may be running at {original[1].node_list}")
+
+    def test_a_rerun_checks_the_old_cluster_again(self):
+        self.firewall = Firewall(self)
+        original, create = self.start_copy()
+        for group in original.values():
+            group.nodes[0].kill()
+            self.firewall.numbers[group.nodes[0]] = 9
+            shut_down(self.firewall.listeners[group.nodes[0]])
+        self.firewall.block((9, 1), (9, 2))
+        named = f"{create} --predecessor {self.cluster_id}"
+        for command in (create, create, named):
+            self.assertIn("keep them stopped", self.must(command))
+        original[1].start()
+        self.refused(create, f"is serving at {original[1].node_list}")
+        self.refused(named, "could not stop the old one")
+
     def test_a_firewall_fails_the_command_and_a_stopped_shard_does_not(self):
         self.firewall = Firewall(self)
         original, create = self.start_copy()
@@ -271,6 +295,7 @@ class Superseding(RunbookTestCase):
         self.refused(create, "could not stop the old one")
         self.assertEqual([shard_state(group)["phase"] for group in self.groups], ["serving"] * 2 + ["detached"] * 2)
         original[2].nodes[0].kill()
+        shut_down(self.firewall.listeners[original[2].nodes[0]])
         self.assertIn(f"keep them stopped: {original[2].node_list}", self.must(create))
         self.assertEqual(self.most_grants(), 1)
 
