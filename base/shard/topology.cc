@@ -355,6 +355,7 @@ std::string ShardRecord::encode() const {
   put_line(text, "self", number, detached, cleaning, shared_version, required_version,
            importing.text(), import_epoch, definitions_version, definitions_settled, replaced,
            data_time_ms);
+  if (!suspension.empty()) put_line(text, "suspension", suspension);
   for (const auto& [slots, unix_ms] : restored) put_line(text, "restored", slots.text(), unix_ms);
   return text + topology.encode();
 }
@@ -369,6 +370,10 @@ Result<ShardRecord> ShardRecord::decode(std::string_view text) {
                    record.definitions_version, record.definitions_settled, record.replaced,
                    record.data_time_ms)) {
     return std::unexpected("the first line is malformed");
+  }
+  if (text.starts_with("suspension ")) {
+    take_until(text, ' ');
+    record.suspension = take_until(text, '\n');
   }
   while (text.starts_with("restored ")) {
     take_until(text, ' ');

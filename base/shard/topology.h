@@ -21,6 +21,8 @@ namespace raftkv {
 inline constexpr uint32_t kShardsMax = 32;
 // The first cluster version whose topologies have predecessors and rule digests.
 inline constexpr uint32_t kShardRecoveryVersion = 3;
+// The first cluster version that stores why a shard has stopped serving.
+inline constexpr uint32_t kStoredSuspensionVersion = 4;
 
 struct Topology;
 
@@ -189,8 +191,9 @@ struct ShardRecord {
   // to have that version.
   uint64_t definitions_version = 0;
   bool definitions_settled = true;
-  // These three are set only while it is detached.
+  // These four are set only while it is detached.
   bool replaced = false;                  // it was replaced, superseded or reverted
+  std::string suspension{};               // why, in one line: "CAUSE TEXT"; empty: not stored
   int64_t data_time_ms = 0;               // Unix time of its newest data; 0: not known
   std::vector<RestoredSlots> restored{};  // the slots for which all archives were searched
   // Its own entry always has the grant with which this group has joined.

@@ -167,6 +167,7 @@ class DumpReader {
       shard->data_time_ms = static_cast<int64_t>(header->meta.time_us / 1000) - header->unix_epoch;
     shard->detached = true;
     shard->replaced = false;
+    shard->suspension.clear();
     dump_.shard.restore(drop_hidden_keys(*std::move(shard), dump_.databases, dump_.change_rules));
     return "";
   }

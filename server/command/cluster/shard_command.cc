@@ -96,6 +96,8 @@ ShardCall read_shard_call(StateOperation operation, ArgReader& in) {
     call.shared_version = version();
     call.definitions_version = version();
     call.definitions_settled = read_unsigned(in, "flag", 0, 1) == 1;
+  } else if (operation == StateOperation::kRecordReplacement && in.more()) {
+    call.suspension = in.word();
   }
   return call;
 }
@@ -140,6 +142,7 @@ constexpr ArgDoc kShardAdoptedArguments[] = {kSharedVersionArg, arg::integer("de
                                              arg::integer("settled")};
 constexpr ArgDoc kShardImportArguments[] = {arg::string("token"), kSlotsArg, kSlotEpochArg,
                                             kMovingRulesArg};
+constexpr ArgDoc kShardReplacedArguments[] = {arg::string("cause").optional()};
 constexpr ArgDoc kShardPauseArguments[] = {arg::integer("milliseconds")};
 constexpr ArgDoc kShardHandoffArguments[] = {kSlotsArg,
                                              kSlotEpochArg,
@@ -270,7 +273,8 @@ std::span<const CommandSpec> shard_subcommands() {
           "(users, function libraries and settings).",
           "Written to the log by the leader. Clients cannot send this command."),
       shard_write<kRecordReplacement>(
-          "replaced", {}, "Records that this Raft group was replaced, superseded or reverted.",
+          "replaced", kShardReplacedArguments,
+          "Records that this Raft group was replaced, superseded or reverted.",
           "Written to the log by the leader. Clients cannot send this command."),
       help_subcommand("raft", "7.0.0"),
   };

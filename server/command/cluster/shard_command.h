@@ -31,6 +31,7 @@ struct ShardCall {
   std::string_view token{};
   std::string_view replication_id{};
   uint64_t offset = 0;
+  std::string_view suspension{};    // REPLACED: see ShardRecord
   std::vector<ChangeRule> rules{};  // IMPORT, HANDOFF: the change stream rules of `slots`
 };
 ShardCall parse_shard_call(StateOperation operation, Args args);

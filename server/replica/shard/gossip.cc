@@ -69,6 +69,27 @@ Suspension describe_new_grant(const Topology& theirs, uint32_t number) {
           "it was replaced by the nodes at " + client_address_text(listed.leader_node())};
 }
 
+// These prefixes are stored in the log and in snapshots.
+constexpr std::pair<Suspension::Cause, std::string_view> kStoredCauses[] = {
+    {Suspension::Cause::kReplaced, "replaced "},
+    {Suspension::Cause::kRemoved, "removed "},
+    {Suspension::Cause::kSuperseded, "superseded "},
+    {Suspension::Cause::kReverted, "reverted "}};
+
+std::string encode_suspension(const Suspension& suspension) {
+  for (const auto& [cause, prefix] : kStoredCauses) {
+    if (cause == suspension.cause) return std::string(prefix) + suspension.text;
+  }
+  return "";
+}
+
+Suspension decode_suspension(const std::string& stored) {
+  for (const auto& [cause, prefix] : kStoredCauses) {
+    if (stored.starts_with(prefix)) return {cause, stored.substr(prefix.size())};
+  }
+  return {};
+}
+
 }  // namespace
 
 // What a replaced group has sent must not enter the log after the grant to its successor.
@@ -256,7 +277,12 @@ void Gossip::note_suspension(Suspension suspension) {
 
 Suspension Gossip::suspension() const {
   const ShardRecord& record = shard_.record();
-  if (record.replaced) return suspended_grant_ == own_grant(record) ? suspension_ : Suspension();
+  if (record.replaced) {
+    // The cluster that has superseded this one may itself have been superseded since.
+    const bool has_seen_cause =
+        suspension_.cause != Suspension::Cause::kUnknown && suspended_grant_ == own_grant(record);
+    return has_seen_cause ? suspension_ : decode_suspension(record.suspension);
+  }
   if (shard_.is_disputed()) return {Suspension::Cause::kDisputed, dispute_reason_};
   return {};
 }
@@ -316,7 +342,10 @@ void Gossip::write() {
   if (is_outdated()) {
     revert_check_.forget_evidence();
     contacts_ = {};
-    return write_commands({{"RAFT.SHARD", "REPLACED"}});
+    std::vector<std::string> command = {"RAFT.SHARD", "REPLACED"};
+    if (state_.cluster_version() >= kStoredSuspensionVersion)
+      command.push_back(encode_suspension(suspension_));
+    return write_commands({command});
   }
   // The topology of a reverted shard must continue to describe its data.
   if (revert_check_.has_evidence()) return;

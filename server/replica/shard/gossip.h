@@ -62,7 +62,7 @@ class Gossip {
   std::string handoff_obstacle(uint32_t target) const;
   // Describes slots that have no owner or two. Empty if there are none, or this node does not lead.
   std::string slot_conflict() const;
-  // The cause is unknown if the shard serves, or if this process has not seen the evidence.
+  // The cause is unknown if the shard serves, or if it is neither stored nor seen by this process.
   Suspension suspension() const;
   // Empty if the other shards let this one raise its cluster version to `version`, which all its
   // members support; else the error for RAFT.UPGRADE FINISH. A dry run assumes that the others

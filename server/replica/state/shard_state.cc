@@ -190,6 +190,7 @@ void ShardState::run(StateOperation operation, const ShardCall& call, DataContex
       break;
     case StateOperation::kRecordReplacement:
       next.detached = next.replaced = true;
+      next.suspension = call.suspension;
       break;
     default:
       die("the operation is not a write of RAFT.SHARD");
@@ -207,6 +208,7 @@ void ShardState::join(const ShardCall& call, DataContext& context, ImportState& 
   if (imports_slots()) end_slot_import(next, context, import);
   next.number = call.shard;
   next.detached = next.replaced = false;
+  next.suspension.clear();
   next.data_time_ms = 0;
   next.restored.clear();
   next.topology = call.topology;

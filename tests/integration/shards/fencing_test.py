@@ -221,9 +221,9 @@ class Conflicts(RunbookTestCase):
 
 @pytest.mark.ci
 class Superseding(RunbookTestCase):
-    def start_copy(self):
+    def start_copy(self, *flags):
         """Returns the original shards, and the command that supersedes them without naming them."""
-        self.start(2)
+        self.start(2, flags=list(flags))
         self.write(b"first")
         self.back_up()
         original = dict(self.shards)
@@ -252,6 +252,23 @@ class Superseding(RunbookTestCase):
         self.shards.update(original)
         self.change("create --force", 1, 2)
         self.assertEqual(self.read(), self.expected)
+
+    def test_the_cause_is_stored_from_cluster_version_4(self):
+        original, create = self.start_copy()
+        self.must(f"{create} --predecessor {self.cluster_id}")
+        advice = f"(?s)superseded by cluster .*{self.sharded.address_of(2)}.*first stop.*shards create --force"
+        original[2].call("SAVE")  # shard 1 replays its log instead
+        for group in self.groups:
+            group.nodes[0].kill()
+        for group in original.values():
+            self.await_detached(group.start())
+            self.assertIn("\nsuspension superseded it ", shard_state(group)["record"])
+            self.eventually(lambda group=group: re.search(advice, str(status(group.nodes[0])["findings"])), "the node names the cause")
+
+    def test_the_cause_is_not_stored_while_a_rollback_is_possible(self):
+        original, create = self.start_copy("--max_cluster_version=3")
+        self.must(f"{create} --predecessor {self.cluster_id}")
+        self.assertNotIn("suspension", shard_state(original[1])["record"])
 
     def test_a_stalled_cluster_is_not_mistaken_for_a_stopped_one(self):
         original, create = self.start_copy()

@@ -137,6 +137,7 @@ TEST(ShardRecords, SurviveTheirEncoding) {
                            .definitions_version = 2,
                            .definitions_settled = false,
                            .replaced = true,
+                           .suspension = "removed it was removed from cluster one",
                            .data_time_ms = 77,
                            .restored = {{slots("1-2"), 5}, {slots("9"), 0}},
                            .topology = two_shards()};

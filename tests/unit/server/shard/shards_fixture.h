@@ -287,6 +287,7 @@ class Clusters : public testing::Test {
     ShardRecord record = original.record();
     record.detached = true;
     record.replaced = record.cleaning = false;
+    record.suspension.clear();
     record.importing = {};
     record.import_epoch = 0;
     copy.state().shard().restore(std::move(record));
