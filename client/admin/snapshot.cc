@@ -11,6 +11,7 @@
 #include <thread>
 #include <utility>
 
+#include "base/save_error.h"
 #include "client/admin/info_text.h"
 #include "client/admin/known_error.h"
 #include "client/admin/node_status.h"
@@ -140,7 +141,7 @@ class SnapshotRequest {
     const auto reply = call({"SAVE"});
     if (!reply) return Failure(reply.error());
     // The snapshot exists even if a node that has replaced Redis cannot write dump.rdb.
-    if (reply->is_error() && !reply->text.starts_with("ERR the dump failed"))
+    if (reply->is_error() && !reply->text.starts_with(kDumpFailedError))
       return failed("SAVE", reply->text);
     return {};
   }

@@ -1,5 +1,6 @@
 #include "server/session/save_wait.h"
 
+#include "base/save_error.h"
 #include "server/command/core/persistence.h"
 #include "server/replica/replica.h"
 
@@ -29,8 +30,7 @@ Result<SaveWait> SaveWait::begin(Replica& replica, RedisDump* dump) {
 bool SaveWait::dump_is_over() {
   if (dump_ == nullptr) return true;
   const auto outcome = dump_->outcome(dump_request_);
-  // raftkv-cli, which needs only the snapshot, recognizes this error.
-  if (outcome && !*outcome) outcome_ = "ERR the dump failed: " + outcome->error().text;
+  if (outcome && !*outcome) outcome_ = kDumpFailedError + outcome->error().text;
   return outcome.has_value();
 }
 
