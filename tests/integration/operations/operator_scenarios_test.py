@@ -182,8 +182,20 @@ class Instance:
         self.call("ACL", "SETUSER", self.r.choice(USERS), "on", ">secret")
         self.call("ACL", self.r.choice(["SAVE", "LOAD", "USERS"]))
 
+    def grant_and_revoke(self):
+        """The separate actions rarely occur in this order."""
+        user = f"guest{self.count}"
+        self.call("ACL", "SETUSER", user, "on", ">secret")
+        self.call("ACL", "SAVE")
+        self.edit_acl_file()
+        self.restart()
+        assert self.trial.call("AUTH", user, "secret") != "OK", "a revoked user can log in"
 
-ACTIONS = {"change_the_word": 5, "restart": 3, "back_up": 2, "restore": 2, "edit_save_points": 1, "toggle_appendonly": 1, "edit_acl_file": 2, "change_users": 2}
+
+ACTIONS = {
+    "change_the_word": 5, "restart": 2, "back_up": 2, "restore": 2, "edit_save_points": 1, "toggle_appendonly": 1, "edit_acl_file": 2,
+    "change_users": 2, "grant_and_revoke": 2,
+}
 
 
 def run_scenario(stock, seed):
