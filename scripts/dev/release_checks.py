@@ -110,6 +110,7 @@ def all_checks():
         yield Check(f"upgrade-{version}", f"scripts/dev/upgrade.sh --from {commit} --minutes 10 --shards --secure --backup", for_upgrade)
     yield Check("upgrade-sidecar", "scripts/dev/upgrade.sh --sidecar --secure --minutes 5", for_upgrade)
     rollback = "RAFTKV_BUILD_DIR=$PWD/build /usr/bin/python3 -B -m pytest tests/integration/storage/every_file_test.py::Rollback"
+    rollback += " tests/integration/operations/redis_files_test.py::Dumps::test_the_previous_release_accepts_a_report_with_a_dump_problem"
     yield Check("rollback", "scripts/build.sh release raftkv-server raftkv-cli && " + with_old_server(next(iter(releases)), rollback),
                 ("the Git history",))
 

@@ -112,6 +112,10 @@ Result<> Server::start() {
   peers_.refresh_member_addresses();
   bootstrap_.watch_links();
   RAFTKV_TRY(authentication_.start_users(host_));
+  // A cache that release 1.2 has filled goes on evicting.
+  if (redis_files && redis_files->record().may_lower_maxmemory &&
+      has_import_under_default_limit(config_))
+    declared_settings_.disable_eviction();
   RAFTKV_TRY(declared_settings_.start());
   if (redis_files) persistence_.start_dumps(*std::move(redis_files), lacks_default_port);
   return {};

@@ -193,6 +193,16 @@ Result<> rename_draft(const std::string& path) {
   return sync_parent(path);
 }
 
+// A failure is not fatal, because the directory may be on another file system.
+void link_last_dump(const std::string& dump, const RedisPaths& paths) {
+  if (!may_exist(paths.manifest())) return;
+  const std::string name = paths.last_dump_link();
+  const std::string draft = name + kDraftSuffix;
+  ::unlink(draft.c_str());
+  if (::link(dump.c_str(), draft.c_str()) != 0 || !rename_draft(name)) ::unlink(name.c_str());
+  ::unlink(draft.c_str());  // rename() keeps it if both names refer to the same file
+}
+
 RedisFiles::Content text_content(std::string_view text) {
   return [text](const storage::WritePiece& write) { return write(text); };
 }
@@ -227,6 +237,10 @@ RdbOrigin read_rdb_origin(const std::string& path) {
 
 std::string RedisPaths::manifest() const {
   return aof_directory / fs::path(single_aof + ".manifest").filename();
+}
+
+std::string RedisPaths::last_dump_link() const {
+  return fs::path(manifest()).replace_extension(".last-dump");
 }
 
 // --- the record ----------------------------------------------------------------------------------
@@ -405,6 +419,7 @@ Result<> RedisFiles::write_dump(const Content& content, const SavedPosition& pos
   const std::string withdrawn = path + kWithdrawnSuffix;
   RAFTKV_TRY(write_draft(path, may_exist(path) ? path : withdrawn, content));
   RAFTKV_TRY(preserve_dump());
+  if (aof_is_placeholder()) link_last_dump(path + kDraftSuffix, paths_);
   RAFTKV_TRY(publish(path, file_fingerprint(path + kDraftSuffix), record_.dump, position));
   preserved_dump_.clear();
   ::unlink(withdrawn.c_str());
@@ -413,6 +428,7 @@ Result<> RedisFiles::write_dump(const Content& content, const SavedPosition& pos
 
 Result<> RedisFiles::withdraw_dump() {
   const std::string& path = paths_.dump;
+  ::unlink(paths_.last_dump_link().c_str());
   if (!may_exist(path)) return {};
   RAFTKV_TRY(preserve_dump());
   const std::string withdrawn = path + kWithdrawnSuffix;
@@ -457,6 +473,7 @@ Result<> RedisFiles::invalidate_aof() {
   if (!is_placeholder) {
     RAFTKV_TRY(write_draft(path, path, text_content(kAofPlaceholder)));
     RAFTKV_TRY(rename_draft(path));
+    if (record_.dump.is_own(dump_fingerprint())) link_last_dump(paths_.dump, paths_);
   }
   for (const std::string& file : files) {
     if (::unlink(file.c_str()) != 0) return file_operation_error("remove", file);
@@ -478,6 +495,7 @@ Result<> RedisFiles::write_aof(const Content& content, const SavedPosition& posi
   const std::string manifest =
       fmt::format("file {} seq 1 type b\n", quote_for_manifest(fs::path(own_base()).filename()));
   RAFTKV_TRY(write_draft(path, path, text_content(manifest)));
+  ::unlink(paths_.last_dump_link().c_str());
   return publish(path, manifest_fingerprint(manifest), record_.aof, position);
 }
 

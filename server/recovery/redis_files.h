@@ -30,6 +30,9 @@ struct RedisPaths {
   std::string data_dir;
 
   std::string manifest() const;
+  // A hard link to the dump while the manifest is a placeholder, so that a job which copies only
+  // `aof_directory` gets the data of the last save.
+  std::string last_dump_link() const;
   std::string import_marker() const { return dump + kImportMarkerSuffix; }
   std::string record() const { return data_dir + kRedisFileRecord; }
 };

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include <fmt/format.h>
+#include <glog/logging.h>
 #include <sys/socket.h>
 #include <cerrno>
 #include <filesystem>
@@ -134,8 +135,15 @@ bool was_imported(const std::string& data_dir) {
   return identity && identity->has_value() && !(*identity)->import_digest.empty();
 }
 
+bool has_files_to_import(const RedisOptions& redis) {
+  const std::string manifest = redis.appenddirname + "/" + redis.appendfilename + ".manifest";
+  return (!redis.dbfilename.empty() && may_exist(redis.in_dir(redis.dbfilename))) ||
+         (redis.appendonly.value_or(false) &&
+          (may_exist(redis.in_dir(manifest)) || may_exist(redis.in_dir(redis.appendfilename))));
+}
+
 // Gives each instance in `dir` its own data directory. Release 1.2 used the same name for all.
-ConfigResult<> choose_data_directory(Config& config) {
+void choose_data_directory(Config& config) {
   const RedisOptions& redis = config.given.redis();
   const std::string name = redis.instance_name();
   const std::string usual = config.data_dir;
@@ -150,16 +158,10 @@ ConfigResult<> choose_data_directory(Config& config) {
   } else if (may_exist(usual + kRedisStyleMarker) && !has_import_marker(redis) &&
              has_any_import_marker(redis) && was_imported(usual)) {
     // Release 1.2 has imported another dump, and would have marked this one at any later start.
-    uses_own = may_exist(redis.in_dir(redis.dbfilename));
-    if (!uses_own) {
-      return bad_setting(
-          "", fmt::format("{} was created with another dbfilename. If it has this instance's data, "
-                          "run 'touch {}{}'. Otherwise, run 'mkdir {}' as the server's user",
-                          usual, redis.in_dir(redis.dbfilename), kImportMarkerSuffix, own));
-    }
+    // Without files, this may be the same instance with a new dbfilename, which 1.2 has served.
+    uses_own = has_files_to_import(redis);
   }
   if (uses_own) config.data_dir = own;
-  return {};
 }
 
 void plan_redis_files(Config& config, bool is_redis_style_directory) {
@@ -200,7 +202,7 @@ ConfigResult<> plan_redis_start(Config& config) {
     return bad_setting(
         "aclfile", "--aclfile cannot be combined with 'user' directives; move them into that file");
   }
-  if (!given.has("data_dir") && given.is_redis_style()) RAFTKV_TRY(choose_data_directory(config));
+  if (!given.has("data_dir") && given.is_redis_style()) choose_data_directory(config);
   const bool marked = may_exist(config.data_dir + kRedisStyleMarker);
   const bool managed = given.has("data_dir") || given.has("cluster") || config.may_join() ||
                        config.replica.shard != 1;
@@ -221,8 +223,13 @@ ConfigResult<> plan_redis_start(Config& config) {
 
 Result<> claim_data_directory(const Config& config) {
   if (!owner_of(config.data_dir).empty() || !config.given.is_redis_style()) return {};
-  return storage::replace_file(config.data_dir + kRedisStyleMarker,
-                               config.given.redis().instance_name());
+  const RedisOptions& redis = config.given.redis();
+  LOG_IF(WARNING, !has_import_marker(redis)) << fmt::format(
+      "{} was created by release 1.2, and now belongs to the instance with dbfilename '{}'. If it "
+      "has another instance's data, stop this node, and see \"Existing data\" in "
+      "docs/operating/replacing-redis.md",
+      config.data_dir, redis.dbfilename);
+  return storage::replace_file(config.data_dir + kRedisStyleMarker, redis.instance_name());
 }
 
 }  // namespace raftkv::server

@@ -125,6 +125,7 @@ DeclaredSettings::Command DeclaredSettings::plan_settings() const {
     if (deleted_.contains(std::string(name)))
       values.emplace(name, SharedSettings().exact_text(name));
   }
+  if (disables_eviction_) values["maxmemory-policy"] = "noeviction";
   Command command;
   for (const auto& [name, value] : values) {
     // The command is atomic, so this value would keep the other settings from being applied.

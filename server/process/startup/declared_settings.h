@@ -33,6 +33,8 @@ class DeclaredSettings {
 
   // Call this once the stored users are loaded, before any client is served. Blocks.
   Result<> start();
+  // Makes a single node start with noeviction, whatever policy is declared or stored.
+  void disable_eviction() { disables_eviction_ = true; }
   // Call this after each Replica::end_turn(), before the commands that have waited for a new leader
   // are executed. True if the replica needs another turn.
   bool apply();
@@ -64,6 +66,7 @@ class DeclaredSettings {
   bool has_acl_file_ = false;
   std::optional<Names> exempt_;  // nothing: all stored users are exempt
 
+  bool disables_eviction_ = false;
   bool starts_alone_ = false;  // until the declarations are committed, or another member is seen
   raft::Index last_index_at_start_ = 0;
   bool overrides_users_ = false;

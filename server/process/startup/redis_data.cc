@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <ctime>
 #include <filesystem>
 #include <fstream>
 #include <iterator>
@@ -17,6 +18,7 @@
 #include <vector>
 
 #include "base/settings_text.h"
+#include "base/shard/topology.h"
 #include "raft/codec.h"
 #include "server/auth/user_files.h"
 #include "server/command/info/process_memory.h"
@@ -28,12 +30,15 @@
 #include "server/replica/format/payload.h"
 #include "server/replica/group/used_ids.h"
 #include "server/settings/machine_memory.h"
-#include "storage/archive/archive.h"
 #include "storage/disk/file_error.h"
 #include "storage/disk/replace_file.h"
 #include "storage/disk/sync_directory.h"
 #include "storage/log/identity.h"
 #include "storage/log/rocksdb/log_view.h"
+#include "storage/snapshot/rdb/rdb_file.h"
+#include "storage/snapshot/rdb/rdb_reader.h"
+#include "storage/snapshot/shard_checksum.h"
+#include "storage/snapshot/snapshot_header.h"
 #include "storage/snapshot/snapshot_store.h"
 
 namespace raftkv::server {
@@ -82,19 +87,59 @@ void examine_log(const std::string& data_dir, raft::Index index, StartFacts& fac
   facts.has_unsaved_writes |= !read;
 }
 
-// Finds the present and former members whose log entries have been compacted.
-bool snapshots_show_other_members(const std::string& data_dir) {
+// Reads only the start of the file, because the shard record precedes all keys.
+bool snapshot_shows_other_nodes(const std::string& path) {
+  using RdbItem = storage::RdbReader::Item;
+  auto file = storage::RdbFile::open(path);
+  if (!file) return false;
+  storage::RdbReader reader(*file, {.own = true});
+  storage::SnapshotHeaderReader fields;
+  while (true) {
+    const RdbItem item = reader.next().value_or(RdbItem::kEnd);
+    if (item == RdbItem::kResize) continue;
+    if (item != RdbItem::kAux || reader.name() == storage::kShardChecksumField ||
+        !fields.take(reader.name(), reader.value()))
+      break;
+  }
+  if (!fields.take_parts()[std::string(ShardRecord::kSnapshotPart)].empty()) return true;
+  const auto header = fields.finish();
+  if (!header) return false;
+  const raft::Membership& members = header->meta.membership;
+  return members.contexts.size() > 1 || !UsedIds(members).empty();
+}
+
+// Finds the present and former members and shards whose log entries have been compacted.
+bool snapshots_show_other_nodes(const std::string& data_dir) {
   std::error_code error;
   for (std::filesystem::directory_iterator it(data_dir + "/snapshots", error), end;
        !error && it != end; it.increment(error)) {
     storage::SnapshotId id;
     if (!storage::parse_snapshot_name(it->path().filename().string(), id)) continue;
-    const auto header = storage::read_snapshot_header(it->path().string());
-    if (!header) continue;
-    const raft::Membership& members = header->meta.membership;
-    if (members.contexts.size() > 1 || !UsedIds(members).empty()) return true;
+    if (snapshot_shows_other_nodes(it->path().string())) return true;
   }
   return false;
+}
+
+// 'cp -p' of the node's last dump changes only the file's status change time. So do hard links, and
+// a chown or a copy of the whole volume, but the last two also affect the import marker.
+bool last_dump_was_restored(const RedisFiles& files) {
+  const RedisPaths& paths = files.paths();
+  const auto status_of = [](const std::string& path) {
+    struct stat file{};
+    ::stat(path.c_str(), &file);
+    return file;
+  };
+  const auto ordered = [](const timespec& at) { return std::pair(at.tv_sec, at.tv_nsec); };
+  auto last_write = ordered(status_of(paths.record()).st_mtim);
+  std::error_code error;
+  for (std::filesystem::directory_iterator it(paths.data_dir + "/log", error), end;
+       !error && it != end; it.increment(error)) {
+    last_write = std::max(last_write, ordered(status_of(it->path().string()).st_mtim));
+  }
+  const auto dump = status_of(paths.dump);
+  return files.record().dump_time == modification_time(paths.dump) && dump.st_nlink == 1 &&
+         ordered(dump.st_ctim) > last_write &&
+         ordered(status_of(paths.import_marker()).st_ctim) <= last_write;
 }
 
 // A second instance cannot be told apart from one whose file names have changed, or whose directory
@@ -220,10 +265,14 @@ void RedisAdoption::gather_facts(bool only_checks) {
   // With --import_rdb, the operator has already chosen another file.
   if (may_exist(own_path(kKeepChoice)) || !options_.file.empty())
     facts_.choice = StartFacts::Choice::kKeep;
-  if (!has_data() || decide_start(facts_).action <= Action::kServeAndPostpone) return;
+  if (!has_data()) return;
+  const bool is_restored = facts_.node == Node::kSingle && facts_.dump == File::kKnown &&
+                           !config_.redis.appendonly && last_dump_was_restored(files_);
+  if (!is_restored && decide_start(facts_).action <= Action::kServeAndPostpone) return;
   examine_log(config_.data_dir,
               record_.saved.shard_id == identity_.shard_id ? record_.saved.index : 0, facts_);
-  if (snapshots_show_other_members(config_.data_dir)) facts_.node = Node::kClustered;
+  if (is_restored && facts_.has_unsaved_writes) facts_.dump = File::kChanged;
+  if (snapshots_show_other_nodes(config_.data_dir)) facts_.node = Node::kClustered;
 }
 
 Result<> RedisAdoption::load(bool only_checks) {
@@ -300,10 +349,10 @@ std::string RedisAdoption::reason_for_refusal() const {
     case Action::kRefusePlaceholder:
       return fmt::format(
           "{} has no data, because it belongs to a RaftKV node that is running or has crashed. "
-          "Restore "
-          "that node's data directory as {}, or give each instance its own appendfilename. To "
-          "start from {} instead, run 'rm {}'",
-          subject(), config_.data_dir, paths_.dump, shell_word(subject()));
+          "Restore that node's data directory as {}, or give each instance its own appendfilename. "
+          "To start from {} instead, run 'rm {}'. A backup of the append-only directory may have "
+          "that dump as {}",
+          subject(), config_.data_dir, paths_.dump, shell_word(subject()), paths_.last_dump_link());
     case Action::kRefuseUnknownAppendonly:
       return subject() +
              " exists, but appendonly is not set. Add '--appendonly yes' to import it, or "
@@ -388,6 +437,7 @@ void RedisAdoption::warn_about_unloaded_files() const {
     return std::pair(file.st_ctim.tv_sec, file.st_ctim.tv_nsec);
   };
   LOG_IF(WARNING, decision_.action == Action::kServe && facts_.node == Node::kSingle &&
+                      !config_.redis.appendonly &&
                       change_time(paths_.dump) > change_time(paths_.record()))
       << paths_.dump
       << " is not loaded, because it is a copy of this node's last dump. To discard any later "
@@ -435,6 +485,10 @@ Result<> RedisAdoption::carry_out() {
   RAFTKV_TRY(mark_redis_style(config_));
   if (config_.redis.adopts_data && !has_data()) warn_about_other_directories(config_.data_dir);
   warn_about_unloaded_files();
+  LOG_IF(WARNING, config_.redis.appendonly)
+      << "the append-only files are current only after a clean stop, so backup jobs must run "
+         "BGSAVE and copy "
+      << paths_.dump;
   record_.may_lower_maxmemory |= !has_data();
   if (decision_.action == Action::kImport) RAFTKV_TRY(import());
   // Once the record is stored, nothing shows that the choice has already been applied.

@@ -10,6 +10,7 @@
 
 #include "server/command/info/info.h"
 #include "server/settings/machine_memory.h"
+#include "storage/log/identity.h"
 
 namespace raftkv::server {
 namespace {
@@ -68,13 +69,21 @@ Result<> check_tmpfs(const Config& config) {
                   config.data_dir, human_bytes(files), human_bytes(usable_memory())));
 }
 
+bool has_import_under_default_limit(const Config& config) {
+  if (config.given.has("maxmemory")) return false;
+  const auto identity = storage::peek_identity(config.data_dir);
+  return identity && identity->has_value() && !(*identity)->import_digest.empty();
+}
+
 void fit_memory_limit(Config& config, bool may_lower) {
   if (const auto checked = check_tmpfs(config); !checked) LOG(WARNING) << checked.error();
   auto& maxmemory = config.replica.maxmemory;
   LOG_IF(WARNING, has_eviction_policy(config) && !config.given.has("maxmemory"))
-      << "maxmemory is not set, but unlike Redis, RaftKV has a default: keys are evicted once the "
-         "data exceeds "
-      << human_bytes(maxmemory) << ". To prevent that, remove maxmemory-policy";
+      << "maxmemory is not set, but unlike Redis, RaftKV has a default: " << human_bytes(maxmemory)
+      << (may_lower && has_import_under_default_limit(config)
+              ? ". To protect the imported keys, maxmemory-policy is not applied, so writes fail "
+                "at that limit. To evict keys instead, add maxmemory to the configuration"
+              : ". Keys are evicted at that limit. To prevent that, remove maxmemory-policy");
   const uint64_t fitting = fitting_data_bytes();
   if (maxmemory <= fitting) return;
   const bool lowers = may_lower && has_eviction_policy(config);

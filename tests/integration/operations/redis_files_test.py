@@ -1,16 +1,20 @@
 """The dump and the append-only files of a node that has replaced Redis (docs/operating/replacing-redis.md)."""
 
+import json
 import os
 import re
 import shutil
 import subprocess
 import types
+import unittest
+import urllib.request
+from pathlib import Path
 
 import pytest
 
 from tests.compat.differential import diff_commands, diff_containers, diff_redis, diff_stream
 from tests.harness.beside_redis import newer_server
-from tests.harness.cluster import CLI, HOST, ONE_LEADER, SANITIZED, until
+from tests.harness.cluster import CLI, HOST, ONE_LEADER, ROOT, SANITIZED, until
 from tests.harness.external_replica import FAR, contents, info
 from tests.harness.in_folder import SECONDS, InFolder, call, setting
 from tests.harness.memory_limit import PARENT_GROUP, limit_memory
@@ -19,6 +23,7 @@ from tests.harness.wire import Connection, encode
 pytestmark = pytest.mark.own_network
 
 AOF = "--appendonly", "yes"
+FIXTURES = Path(ROOT, "tests/fixtures")
 LIBRARY = "#!lua name=%s\nredis.register_function('%s', function() return 1 end)"
 EACH_TYPE = [
     "SET string 1", f"PEXPIREAT string {FAR}", "HSET hash f v", "RPUSH list a 1", "SADD numbers 1 2", "SADD set a", "ZADD sorted 1.5 a",
@@ -55,6 +60,16 @@ class WithFiles(InFolder):
         if subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size}", "tmpfs", self.home], capture_output=True).returncode:
             self.skipTest("this user cannot mount a tmpfs")
         self.addCleanup(subprocess.run, ["umount", "--lazy", self.home])
+
+    def secret_flag(self):
+        self.write("secret", os.urandom(24).hex())
+        (self.home / "secret").chmod(0o600)
+        return "--cluster_secret_file=secret"
+
+    def add_second_member(self, secret_flag):
+        join = ["--join", "--shard_id=" + re.search("[0-9a-f]{40}", self.cli("members", "list").stdout)[0]]
+        self.start(*ONE_LEADER, secret_flag, *join, "--node_id=2", "--data_dir=n2", f"--listen={HOST}:7002", awaited="is running release")
+        self.assertEqual(self.cli("members", "add", "--id", "2", "--client", f"{HOST}:7002", "--peer", f"{HOST}:17002").returncode, 0)
 
     def make_like_release_1_2(self):
         for name in ".redis-files", ".exempt-users":
@@ -104,6 +119,32 @@ class Dumps(WithFiles):
             (self.home / "dump.rdb.raftkv-tmp").rmdir()
             self.assertEqual([call("GET", "x"), call("SAVE"), persistence()["rdb_last_bgsave_status"]], [b"1", "OK", "ok"])
 
+    @unittest.skipUnless("RAFTKV_OLD_SERVER" in os.environ, "needs the previous release in RAFTKV_OLD_SERVER")
+    def test_the_previous_release_accepts_a_report_with_a_dump_problem(self):
+        (self.home / "dump.rdb.raftkv-tmp").mkdir()
+        secret_flag = self.secret_flag()
+        self.start(*ONE_LEADER, secret_flag, "--save", "", "--max_cluster_version=2")
+        self.assertIn("the dump failed", call("SAVE"))
+        until(lambda: "dump.rdb.raftkv-tmp" in self.cli("doctor").stdout, 30, "the report has the problem", pause=0.2)
+        self.program = [os.environ["RAFTKV_OLD_SERVER"]]
+        self.add_second_member(secret_flag)
+
+        def has_report():
+            with urllib.request.urlopen(f"http://{HOST}:8002/api/status", timeout=SECONDS) as page:
+                return any(member["id"] == 1 and member.get("free_bytes") for member in json.load(page)["members"])
+
+        until(has_report, 30, "the old node shows the report", pause=0.2)
+
+    def test_a_dump_that_is_a_mount_point_fails_to_save_as_in_redis(self):
+        dump = self.leave_redis_data()
+        if subprocess.run(["mount", "--bind", dump, dump], capture_output=True).returncode:
+            self.skipTest("this user cannot mount a file")
+        self.addCleanup(subprocess.run, ["umount", "--lazy", dump])
+        with self.redis("--save", "") as redis:
+            self.assertIn("ERR", redis.call("SAVE"))
+        self.start()
+        self.assertIn("could not replace", call("SAVE"))
+
     def test_a_dump_leaves_the_disk_space_of_the_log_alone(self):
         self.mount_tmpfs("600m")
         node = self.start()
@@ -125,8 +166,7 @@ class Dumps(WithFiles):
 
     def test_after_growing_the_dump_is_current_or_absent(self):
         dump = self.leave_redis_data()
-        shared = [*ONE_LEADER, "--cluster_secret_file=" + self.write("secret", os.urandom(24).hex())]
-        (self.home / "secret").chmod(0o600)
+        shared = [*ONE_LEADER, self.secret_flag()]
         words = [self.write("redis.conf", "user app on >secret"), *shared]
         with self.running(*words):
             join = ["--join", "--shard_id=" + re.search("[0-9a-f]{40}", self.cli("members", "list").stdout)[0]]
@@ -184,6 +224,40 @@ class ChangedFiles(WithFiles):
         self.start()
         self.assertEqual(call("GET", "own"), b"1")
 
+    def test_a_directory_of_release_1_2_is_served_with_a_changed_dbfilename(self):
+        self.leave_redis_data()
+        with self.running("--save", ""):
+            self.assertEqual(call("SET", "own", 1), "OK")
+        self.make_like_release_1_2()
+        for is_first in True, False:
+            with self.running("--dbfilename", "new.rdb") as node:
+                self.assertEqual([call("EXISTS", "own", "jobs"), "now belongs to" in node.log()], [2, is_first])
+
+    def test_the_last_dump_is_noticed_when_it_is_restored_with_its_times(self):
+        with self.running("--save", ""):
+            self.assertEqual([call("INCR", "x"), call("SAVE"), call("INCR", "x")], [1, "OK", 2])
+        subprocess.run(["chown", "-R", str(os.getuid()), self.home], check=True)
+        with self.running("--save", ""):
+            self.assertEqual(call("GET", "x"), b"2")
+        dump = self.home / "dump.rdb"
+        copy = shutil.copy2(dump, self.home / "copy")
+        until(lambda: shutil.copy2(copy, dump).stat().st_ctime_ns > copy.stat().st_ctime_ns, 30, "the file system's clock advances")
+        self.follow(self.assert_refused("never saved"), "import")
+        self.start()
+        self.assertEqual(call("GET", "x"), b"1")
+
+    def test_the_record_and_the_exempt_users_keep_their_formats(self):
+        shutil.copy(FIXTURES / "rdb/valkey-8.0.rdb", self.home / "dump.rdb")
+        self.write("appendonlydir/appendonly.aof.manifest", "file one seq 1 type i")
+        (self.home / "appendonlydir/one").write_bytes(commands("SET x " + "long" * 50_000))
+        with self.running("--save", ""):
+            self.assertEqual([call("ACL", "SETUSER", name) for name in ("alice", "bob")], ["OK", "OK"])
+        with self.running("--save", "", "--aclfile", self.write("users")):
+            self.assertEqual(call("SET", "x", 1), "OK")
+        for name in "redis-files", "exempt-users":
+            text = re.sub(r"(?<=-time )-?\d+|[0-9a-f]{40}", "*", (self.home / f"raftkv-data/.{name}").read_text()).replace(" \n", "\n")
+            self.assertEqual(text.splitlines(), (FIXTURES / f"version-4/{name}.txt").read_text().splitlines())
+
     def test_a_new_directory_beside_another_is_announced(self):
         with self.running("--save", "") as node:
             self.assertEqual(call("SET", "own", 1), "OK")
@@ -204,16 +278,25 @@ class ChangedFiles(WithFiles):
         self.assertEqual(sorted(path.name for path in self.home.glob("*.original*")), ["appendonly.aof.original", "dump.rdb.original"])
 
     def test_a_member_is_recognized_by_its_snapshot(self):
-        words = [*ONE_LEADER, "--save", "", "--log_tail_entries=0", "--cluster_secret_file=" + self.write("secret", os.urandom(24).hex())]
-        (self.home / "secret").chmod(0o600)
+        self.check_growth_under_release_1_2(self.add_second_member)
+
+    def test_a_shard_is_recognized_by_its_snapshot(self):
+        def add_shard(secret_flag):
+            self.start(secret_flag, "--shard=2", "--data_dir=s2", f"--listen={HOST}:7002", awaited="is running release")
+            until(lambda: b"role:master" in call("INFO", "replication", port=7002), 30, "the new shard has a leader")
+            done = self.cli("shards", "add", f"{HOST}:7002", "--force")
+            self.assertEqual(done.returncode, 0, done.stderr)
+
+        self.check_growth_under_release_1_2(add_shard)
+
+    def check_growth_under_release_1_2(self, grow):
+        words = [*ONE_LEADER, "--save", "", "--log_tail_entries=0", self.secret_flag()]
         record = self.home / "raftkv-data/.redis-files"
         with self.running(*words):
             before = record.read_text()
-            join = ["--join", "--shard_id=" + re.search("[0-9a-f]{40}", self.cli("members", "list").stdout)[0]]
-            self.start(*ONE_LEADER, words[-1], *join, "--node_id=2", "--data_dir=n2", f"--listen={HOST}:7002", awaited="is running release")
-            self.assertEqual(self.cli("members", "add", "--id", "2", "--client", f"{HOST}:7002", "--peer", f"{HOST}:17002").returncode, 0)
+            grow(words[-1])
             for number in range(3):
-                self.assertEqual([call("SET", "own", number), call("SAVE")], ["OK", "OK"])
+                self.assertEqual([call("SET", "own", number, port=7001), call("SAVE", port=7001)], ["OK", "OK"])
         record.write_text(before)  # release 1.2 does not update it
         self.write("dump.rdb", "changed")
         self.start(*words, awaited="dump.rdb is not loaded")
@@ -248,7 +331,9 @@ class ChangedFiles(WithFiles):
         shutil.copy(dump, self.home / "blog.rdb")
         for suffix in "", ".imported":
             os.rename(f"{dump}{suffix}", self.home / f"shop.rdb{suffix}")
-        self.assert_refused("another dbfilename", "--dbfilename", "new.rdb")
+        (self.home / "wiki.aof").write_bytes(commands("SET page 1"))
+        with self.running(*AOF, "--dbfilename", "wiki.rdb", "--appendfilename", "wiki.aof"):
+            self.assertEqual(call("KEYS", "*"), [b"page"])
         with self.running("--dbfilename", "blog.rdb"):
             self.assertEqual(call("KEYS", "*"), [b"jobs"])
         shop = "--dbfilename", "shop.rdb", *acl
@@ -328,6 +413,20 @@ class AppendOnlyFiles(WithFiles):
         with self.redis(*AOF) as redis:
             self.assertEqual(contents(redis, False), expected)
 
+    def test_a_copy_of_a_running_nodes_directory_has_the_last_dump(self):
+        link = self.home / "appendonlydir/appendonly.aof.last-dump"
+        with self.running(*AOF):
+            for key in b"first", b"second":
+                self.assertEqual([call("SET", key, 1), call("SAVE")], ["OK", "OK"])
+                self.assertIn(key, link.read_bytes())
+        self.assertFalse(link.exists())
+        with self.running(*AOF):
+            shutil.copytree(link.parent, self.home / "copy/appendonlydir")
+        self.follow(self.assert_refused(link.name, *AOF, "--dir", "copy"), "start")
+        shutil.copy(self.home / "copy/appendonlydir" / link.name, self.home / "copy/dump.rdb")
+        self.start(*AOF, "--dir", "copy")
+        self.assertEqual(call("DBSIZE"), 2)
+
     def test_no_key_expires_during_the_replay(self):
         lines = ["SET kept 1 PXAT 5", "INCR kept", "PERSIST kept", "SET gone 1", "PEXPIREAT gone 5", "INCR gone"]
         lines += ["HSET h a 1 b 1", "HPEXPIREAT h 5 FIELDS 2 a b", "HPERSIST h FIELDS 2 a b"]
@@ -376,9 +475,43 @@ class MemoryLimits(WithFiles):
             self.skipTest("not applicable: a sanitizer needs more memory")
         if PARENT_GROUP is None:
             self.skipTest("this user cannot create a control group")
-        node = types.SimpleNamespace(id=1)
-        self.enterContext(limit_memory([node], 128 << 20))
-        self.limited = {"preexec_fn": node.at_birth}
+        self.limited = self.limit(128)
+
+    def limit(self, mebibytes):
+        node = types.SimpleNamespace(id=f"of-{mebibytes}")
+        self.enterContext(limit_memory([node], mebibytes << 20))
+        return {"preexec_fn": node.at_birth}
+
+    def test_the_default_limit_never_evicts_imported_keys(self):
+        self.leave_redis_data()
+        policy = "--save", "", "--maxmemory-policy", "allkeys-lru"
+        with self.running(*policy, **self.limited) as node:
+            self.assertIn("maxmemory-policy is not applied", node.log())
+            replies = [call("SETRANGE", key, 500_000, "x") for key in range(130)]
+            self.assertIn("OOM", str(replies[-1]))
+            keys = call("DBSIZE")
+        with self.running(*policy, "--maxmemory", "56mb", **self.limited):
+            self.assertEqual([call("SET", "x", 1), setting("maxmemory-policy")], ["OK", "allkeys-lru"])
+        self.start(*policy, **self.limited)  # over the limit, and with a stored policy
+        self.assertIn("OOM", call("SET", "y", 1))
+        self.assertEqual([call("DBSIZE"), call("LLEN", "jobs")], [keys + 1, 2])
+
+    def test_the_highest_maxmemory_of_larger_containers(self):
+        for memory, fitting in (256, 170), (512, 398), (767, 624), (768, 597), (1536, 1223), (3072, 2474):
+            with self.running(*self.CACHE, "--maxmemory", f"{memory}mb", **self.limit(memory)):
+                self.assertEqual(int(setting("maxmemory")), fitting << 20, memory)
+
+    @pytest.mark.long
+    def test_larger_caches_survive_with_three_quarters_of_the_memory(self):
+        value = os.urandom(30_000)
+        for memory in 256, 512, 768:
+            words = *self.CACHE, "--maxmemory", f"{memory * 3 // 4}mb", "--save", "1 1", "--dbfilename", f"{memory}.rdb"
+            node = self.start(*words, **self.limit(memory))
+            with Connection((HOST, 6379), 2 * SECONDS) as client:
+                for batch in range(memory * 3 // 2):
+                    self.assertEqual(client.pipeline([["SET", f"{batch}:{i}", value] for i in range(30)]), ["OK"] * 30)
+            node.kill()
+            node.wait()
 
     def test_an_import_must_fit_in_a_limit_that_the_user_did_not_choose(self):
         (self.home / "appendonly.aof").write_bytes(commands(*(f"SETRANGE {key} 16000 x" for key in range(3500))))
