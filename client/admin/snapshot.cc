@@ -11,7 +11,7 @@
 #include <thread>
 #include <utility>
 
-#include "base/save_error.h"
+#include "base/text/save_error.h"
 #include "client/admin/info_text.h"
 #include "client/admin/known_error.h"
 #include "client/admin/node_status.h"

@@ -1,6 +1,6 @@
 #include "server/session/save_wait.h"
 
-#include "base/save_error.h"
+#include "base/text/save_error.h"
 #include "server/command/core/persistence.h"
 #include "server/replica/replica.h"
 
