@@ -139,13 +139,21 @@ bool LinkCheckpoints::send_missed_messages(const LinkCheckpoint& from) {
   const EventHistory& history = context_.replica.history();
   CatchUp client(context_);
   const auto ignores = [&client](const Publication& unlogged) { return client.ignores(unlogged); };
-  if (!history.visit_unlogged(from.position, ignores)) return false;
-  return history.visit_messages(from.position, [&](const EventHistory::Message& message) {
+  const auto allows_resumption = [&](const EventHistory::Message& message) {
     const auto* cutoff = std::get_if<SubscriberCutoff>(&message);
-    if (cutoff == nullptr) return client.deliver(std::get<Publication>(message));
+    if (cutoff == nullptr) return true;
     if (cutoff->proxy == 0) return cutoff->connection == 0 && from.term >= cutoff->term;
-    return LinkId{cutoff->proxy, cutoff->connection} != id_;
-  });
+    return cutoff->proxy != id_.first ||
+           (cutoff->connection != id_.second && cutoff->connection != kEveryProxyConnection);
+  };
+  const auto deliver = [&client](const EventHistory::Message& message) {
+    const auto* publication = std::get_if<Publication>(&message);
+    return publication == nullptr || client.deliver(*publication);
+  };
+  // The cutoffs are checked first, because a refused link must not see the messages before them.
+  return history.visit_messages(from.position, allows_resumption) &&
+         history.visit_unlogged(from.position, ignores) &&
+         history.visit_messages(from.position, deliver);
 }
 
 // --- reporting -----------------------------------------------------------------------------------

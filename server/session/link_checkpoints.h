@@ -17,6 +17,9 @@
 
 namespace raftkv::server {
 
+// As SubscriberCutoff::connection: all connections of that proxy. It is part of the log's format.
+inline constexpr uint64_t kEveryProxyConnection = UINT64_MAX;
+
 // A proxy passes it from one node to another, so its format is frozen.
 struct LinkCheckpoint {
   uint64_t session = 0;  // the history has no gaps while this session exists

@@ -8,6 +8,7 @@
 #include "server/command/core/local_text.h"
 #include "server/lua/interpreter.h"
 #include "server/replica/replica.h"
+#include "server/session/link_checkpoints.h"
 #include "server/session/sidecar_link.h"
 
 namespace raftkv::server {
@@ -82,6 +83,9 @@ Execution renew_proxy(SessionContext& context, const CommandSpec& spec, const Pr
     replica.executor().execute_without_client([&](Item& item) {
       if (binds || item.time_us() >= session->renewal_due_us)
         item.log_proxy_record({.session = call.session, .key = call.key});
+      // A checkpoint can be forged, so it must not give access to messages older than the session.
+      if (binds && replica.history().active())
+        item.log_cutoff({replica.consensus().term(), call.key, kEveryProxyConnection});
       for (size_t i = 0; i + 1 < call.numbers.size(); i += 2) {
         const ProxyRecord record{.session = call.session,
                                  .connection = call.numbers[i],

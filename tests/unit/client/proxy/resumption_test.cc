@@ -6,6 +6,7 @@
 #include <memory>
 #include <string>
 
+#include "server/session/link_checkpoints.h"
 #include "tests/unit/client/proxy/sidecar_fixture.h"
 
 namespace raftkv::test {
@@ -200,6 +201,30 @@ TEST_F(Resumption, ASubscriberEndsWithItsSessionItsClusterOrItsTimeout) {
   context.route.reachable = false;
   for (uint64_t ms = 0; ms < kTimeoutMs; ms += 100) ASSERT_FALSE(is_disconnected());
   EXPECT_TRUE(is_disconnected());
+}
+
+TEST_F(Resumption, ACheckpointRevealsNothingFromBeforeItsSession) {
+  call("SUBSCRIBE c");
+  const raft::Index before = last_index();
+  publish("PUBLISH c earlier");
+  fail_over();
+  const std::string secret(sidecar::kSecretBytes, 'x');
+  const uint64_t forger = std::stoull(open_session());
+  ASSERT_EQ(client.call(fmt::format("RAFT.PROXY RENEW {} {}", secret, forger)), ":1\r\n");
+  EXPECT_EQ(call(), message("earlier")) << "other proxies are not affected";
+  const raft::Index after = last_index();
+  publish("PUBLISH c later");
+
+  const auto resume_from = [&](raft::Index index) {
+    const server::LinkCheckpoint forged{forger, context.route.term, {index, 0, 0}, false};
+    return direct_replies(fmt::format(
+        "RAFT.PROXY ATTACH {} 0 {} {} 0\n{}RESUBSCRIBE subscribe c\nSTART 0 0 0 {}", secret,
+        context.route.term, index, sidecar::request_of(sidecar::kResume, forged.encode()),
+        uint64_t{sidecar::kResumesSubscriptions}));
+  };
+  EXPECT_THAT(resume_from(after), HasSubstr("later"));
+  EXPECT_EQ(resume_from(before), sidecar::encode_frame(sidecar::FrameKind::kAttached) +
+                                     sidecar::encode_frame(sidecar::FrameKind::kRefused));
 }
 
 TEST_F(Resumption, TheOptOutLogsNothingAndKeepsWatches) {

@@ -278,6 +278,25 @@ TEST(Subscribers, AreDisconnectedIfASnapshotHidesChangesThatAreNotified) {
   }
 }
 
+TEST(Subscribers, AreDisconnectedIfASnapshotHidesTheWholeSessionOfAProxy) {
+  OneNode leader;
+  Client writer(leader);
+  const std::string id = std::to_string(std::stoull(writer.call("RAFT.SESSION OPEN").substr(1)));
+  ASSERT_EQ(writer.call("RAFT.PROXY RENEW " + std::string(32, 's') + " " + id), ":1\r\n");
+  ASSERT_EQ(writer.call("RAFT.SESSION CLOSE " + id), ":1\r\n");
+  for (int i = 0; i < 5; ++i) writer.call("INCR n");
+  writer.call("SAVE");
+  auto snapshot = leader.read_snapshot({.term = leader.replica().consensus().term(),
+                                        .index = leader.replica().snapshot_status().index});
+  OneNode follower({}, 3);
+  follower.depose();
+  follower.settle();
+  Client subscriber(follower);
+  subscribe(follower, subscriber, "news");
+  ASSERT_TRUE(follower.install(std::move(snapshot.value())));
+  EXPECT_TRUE(subscriber.session().finished());
+}
+
 TEST(Subscribers, AndPublishersAreRefusedByANodeThatIsNotAMember) {
   OneNode node(OneNode::Waiting{});
   Client client(node);
