@@ -399,7 +399,7 @@ class Shards:
         self.run.witness.start(self.arenas[1].cluster, self)
         load = self.load = Load(self, os.path.join(self.run.folder, "histories"), self.options.seed, seconds, False, shards=True)
         begin_ns, end = time.monotonic_ns(), time.monotonic() + seconds
-        upgrade = Upgrade(self.arenas.values, self.run.log_fault, self.after_finish, self.before_finish) if self.old_server else None
+        upgrade = Upgrade(self.arenas.values, self.run.log_fault, self.after_finish, self.before_finish, sharded=True) if self.old_server else None
         try:
             time.sleep(WARM_UP_S)
             while time.monotonic() < end - LAST_S:

@@ -92,6 +92,22 @@ def write_receipts(cluster, name):
     run(cluster, f"{renew} 3 {2**64 - 1}")
 
 
+def write_messages(cluster, name):
+    """Logged messages from every source, and the cutoffs for a new proxy and for a subscriber that has left."""
+    leader, session = cluster.wait_leader(), run(cluster, "RAFT.SESSION OPEN")
+    run(cluster, f"RAFT.PROXY RENEW {SidecarLink.SECRET} {session}")
+    with SidecarLink(leader.address) as link:
+        assert link.attach(session, 1, features=link.RESUMES_SUBSCRIPTIONS) == []
+        commands = ("PUBLISH news plain", "SPUBLISH news shard", "MULTI", "PUBLISH news queued", f"INCR {name}:published", "EXEC")
+        replies = [link.request(*command.split()) for command in commands]
+        replies.append(link.request("EVAL", "return redis.call('publish', 'news', 'script')", 0))
+        link.request("SUBSCRIBE", "news")
+    until(lambda: run(cluster, "PUBSUB NUMSUB news")[1] == 0, 10, "the cutoff is committed")
+    with SidecarLink(leader.address) as link:
+        assert link.attach(session, 1) == replies, "only a logged message has a receipt"
+    run(cluster, f"RAFT.SESSION CLOSE {session}")
+
+
 def write_options_of_version_3(cluster):
     """The conditional writes run on absent and existing keys. RAFT.ONCE makes their replies a part of the digest."""
     session = run(cluster, "RAFT.SESSION OPEN")
@@ -172,6 +188,7 @@ def write_data_directory(out):
             lambda: write_change_streams(cluster, "log"),
             lambda: run(cluster, "RAFT.CHANGES SET {log}defaults"),
             lambda: write_receipts(cluster, "log"),
+            lambda: write_messages(cluster, "log"),
             lambda: write_options_of_version_3(cluster),
             lambda: write_rare_records(cluster),
             lambda: write_other_state(cluster, "late"),
@@ -225,6 +242,7 @@ def write_archive(out):
             write_every_type(first, "before")
             write_other_state(first, "early")
             write_receipts(first, "before")
+            write_messages(first, "before")
             rule_slots = write_change_streams(first, "moved")
             for number in (2, 3):
                 sharded.add(number)

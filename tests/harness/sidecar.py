@@ -79,8 +79,9 @@ class SidecarLink(Connection):
     """The proxy's end of a link (resp/sidecar_protocol.h). Unlike a real proxy, it can leave receipts unacknowledged."""
 
     SECRET = "s" * 32
+    RESUMES_SUBSCRIPTIONS = 2  # the feature that makes PUBLISH a write
 
-    def attach(self, session, connection, first=0):
+    def attach(self, session, connection, first=0, features=0):
         """Returns the stored replies from request `first` on, or None if the leader no longer has them."""
         term = self.call("RAFT.PROXY", "LEADER").split()[0]
         self.send("RAFT.PROXY", "ATTACH", self.SECRET, session, term, connection, first)
@@ -89,7 +90,7 @@ class SidecarLink(Connection):
             if frame[0] == "R":
                 replies.append(frame[1])
         self.session, self.next = session, first + len(replies)
-        self.send("START", self.next, 0, 0)
+        self.send("START", self.next, 0, 0, features)
         return replies if frame[0] == "K" else None
 
     def request(self, *args, acknowledged=0):
@@ -101,7 +102,8 @@ class SidecarLink(Connection):
 
     def _frame(self):
         header = self._exactly(8)
-        assert not header.startswith(b"-"), header + self._line()
+        if header.startswith(b"-"):
+            raise ConnectionRefusedError(header + self._line())
         return chr(header[0]), self._exactly(int.from_bytes(header[2:], "little"))
 
 

@@ -75,6 +75,8 @@ class ReleasedFiles(unittest.TestCase):
                     self.assertEqual(client.call("CONFIG", "GET", "maxmemory-policy")[1], b"volatile-lrm")
                     # The file .declared names this setting, so a start without its flag resets it.
                     self.assertEqual(client.call("CONFIG", "GET", "lfu-decay-time")[1], b"1")
+                if version >= 4:  # this write follows a message in its log entry
+                    self.assertEqual(client.call("GET", "log:published"), b"1")
                 self.assertEqual(client.call("AUTH", "early", "secret"), "OK")
 
     def test_the_recorded_last_write_reveals_a_truncated_log(self):
