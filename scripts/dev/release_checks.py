@@ -118,6 +118,7 @@ def all_checks():
     yield Check("redis-suite-sidecar", "scripts/dev/redis_suite.sh --sidecar", ("Debian",))
     yield Check("valkey-suite", "scripts/dev/redis_suite.sh --valkey --jobs 2", ("Debian",))
     yield Check("applications", "scripts/dev/apps.sh && scripts/dev/apps.sh --sidecar")
+    yield Check("applications-failovers", "scripts/dev/sidecar_apps.sh", ("micromamba",))
 
     yield Check("packages", "scripts/dev/debian.sh", for_chroot)
     yield Check("containers", "scripts/dev/containers.sh --debootstrap", for_chroot, images=("debian:12",))
