@@ -193,6 +193,13 @@ TEST(StoredRecords, Receipts) {
   EXPECT_EQ(server::OnceTable::decode(part).value().digest(), table.digest());
 }
 
+TEST(StoredRecords, ProxyWrites) {
+  server::OnceTable table;
+  table.count_proxy_write();
+  expect_frozen("sessions with a proxy write", table.encode(), 4);
+  EXPECT_EQ(server::OnceTable::decode(table.encode()).value().proxy_writes(), 1u);
+}
+
 TEST(StoredRecords, MessagesAndCheckpoints) {
   std::string batch;
   server::append_message(batch, {true, "channel", "text"});

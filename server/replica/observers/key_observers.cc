@@ -111,18 +111,16 @@ void KeyObservers::deliver_deferred(Gate gate, uint64_t author) {
 }
 
 void KeyObservers::before_snapshot_install() {
-  if (last_session_before_install_) return;
-  last_session_before_install_ = state_.once().proxies().empty() ? state_.once().last_id() : 0;
+  if (!proxy_writes_before_install_) proxy_writes_before_install_ = state_.once().proxy_writes();
 }
 
 void KeyObservers::snapshot_installed() {
   key_waits_.mark_ready(AffectedDatabases{.all = true});
   key_waits_.serve_ready();
   // Subscribers have missed the notifications of the entries that the snapshot replaces. They
-  // have also missed the messages of any proxy that had a session during those entries.
+  // have also missed the messages of any proxy that wrote during those entries.
   const bool may_have_messages =
-      std::exchange(last_session_before_install_, std::nullopt) != state_.once().last_id() &&
-      state_.cluster_version() >= resp::sidecar::kResumptionVersion;
+      std::exchange(proxy_writes_before_install_, std::nullopt) != state_.once().proxy_writes();
   const EventClasses& events = state_.settings().events;
   if (events.has(EventClass::kToKeyspace) || events.has(EventClass::kToEvent) ||
       may_have_messages) {

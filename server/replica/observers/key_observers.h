@@ -102,8 +102,7 @@ class KeyObservers final : private KeyListener {
   std::vector<std::function<void()>> deferred_;
   uint64_t author_ = 0;      // of the effects that are being delivered
   size_t scanned_keys_ = 0;  // in this turn, for flushes and swaps
-  // OnceTable::last_id() before a snapshot is installed; 0 if a proxy had a session.
-  std::optional<uint64_t> last_session_before_install_;
+  std::optional<uint64_t> proxy_writes_before_install_;
   bool replaying_ = false;
   bool knows_leader_ = false;
   raft::MonotonicUs leaderless_deadline_us_ = UINT64_MAX;  // if there is still no leader by then

@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "base/printable_key.h"
+#include "resp/sidecar_protocol.h"
 #include "resp/translate_reply.h"
 #include "server/command/acl/changes.h"
 #include "server/command/admin/changes_command.h"
@@ -39,6 +40,15 @@ void open_session(OnceTable& table, Args args, uint64_t now_us, uint32_t shard,
       fmt::format("MAXSESSIONS {}; close sessions with RAFT.SESSION CLOSE, use a shorter TTL, or "
                   "increase the limit on every node",
                   full));
+}
+
+void apply_proxy_record(OnceTable& table, const ProxyRecord& record, uint64_t now_us,
+                        uint32_t version, resp::ReplyWriter& reply) {
+  const bool applied = table.apply(record, now_us);
+  const bool only_acknowledges = record.key == 0 && record.first == record.end;
+  if (applied && !only_acknowledges && version >= resp::sidecar::kResumptionVersion)
+    table.count_proxy_write();
+  reply.integer(applied ? 1 : 0);
 }
 
 void list_sessions(const OnceTable& table, uint64_t first_id, uint64_t now_us,
@@ -140,8 +150,8 @@ void StateMachine::run_operation(const CommandSpec& spec, DataContext& context) 
       return context.reply.integer(once_.close(read_session_id(args), replay_inputs_.time_us) ? 1
                                                                                               : 0);
     case StateOperation::kApplyProxyRecord:
-      return context.reply.integer(
-          once_.apply(ProxyRecord::decode(args[2]), replay_inputs_.time_us) ? 1 : 0);
+      return apply_proxy_record(once_, ProxyRecord::decode(args[2]), replay_inputs_.time_us,
+                                cluster_version(), context.reply);
     case StateOperation::kListSessions:
       return list_sessions(once_, read_session_id(args),
                            std::max(replay_inputs_.time_us, log_time_us_), context.reply);

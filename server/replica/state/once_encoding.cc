@@ -1,6 +1,7 @@
 // The byte format of the table of sessions, for snapshots and digests.
 //
-//   table   := version (1 byte), last id, bytes_max, number of sessions, session*
+//   table   := version (1 byte), if that is 2 (cluster version 4): proxy writes,
+//              last id, bytes_max, number of sessions, session*
 //   session := id, ttl_us, used_us, protocol, replies_max, reply_bytes_max, executed, acked, next,
 //              owner,
 //              number of gaps, (first, last)*                  in order
@@ -24,6 +25,7 @@ namespace raftkv::server {
 namespace {
 
 constexpr char kVersion = 1;
+constexpr char kVersionWithProxyWrites = 2;
 constexpr uint64_t kProxySessionFlag = 16;
 constexpr uint64_t kSequenceMax = INT64_MAX;  // the largest that admission accepts
 
@@ -34,7 +36,8 @@ std::unexpected<Error> damaged_sessions_error(std::string_view what) {
 }  // namespace
 
 std::string OnceTable::encode_head() const {
-  std::string out(1, kVersion);
+  std::string out(1, proxy_writes_ != 0 ? kVersionWithProxyWrites : kVersion);
+  if (proxy_writes_ != 0) put_varint(out, proxy_writes_);
   put_varint(out, last_id_);
   put_varint(out, bytes_max_);
   put_varint(out, sessions_.size());
@@ -178,14 +181,15 @@ Result<> OnceTable::OnceSession::decode_receipts(WireReader& reader) {
 
 Result<OnceTable> OnceTable::decode(std::string_view bytes) {
   if (bytes.empty()) return damaged_sessions_error("the data is empty");
-  if (bytes.front() != kVersion) {
+  if (bytes.front() != kVersion && bytes.front() != kVersionWithProxyWrites) {
     return std::unexpected(
         fmt::format("the session table has format version {}, but this release supports only "
                     "versions up to {}; upgrade this node",
-                    static_cast<int>(bytes.front()), static_cast<int>(kVersion)));
+                    static_cast<int>(bytes.front()), static_cast<int>(kVersionWithProxyWrites)));
   }
   OnceTable table;
   WireReader reader(bytes.substr(1));
+  if (bytes.front() == kVersionWithProxyWrites) table.proxy_writes_ = reader.varint("proxy_writes");
   table.last_id_ = reader.varint("last_id");
   table.bytes_max_ = reader.varint("bytes_max");
   for (uint64_t count = reader.varint("count"); count > 0 && !reader.failed(); --count) {

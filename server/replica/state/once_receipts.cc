@@ -87,6 +87,11 @@ std::optional<std::string> OnceTable::stored_replies(uint64_t id, uint64_t conne
   return replies;
 }
 
+void OnceTable::count_proxy_write() {
+  data::record_undo(undo_, 0, [this] { --proxy_writes_; });
+  ++proxy_writes_;
+}
+
 void OnceTable::bind_proxy(SessionEntry& session, uint64_t key) {
   proxies_.erase({session.second.proxy_key, session.first});
   session.second.proxy_key = key;

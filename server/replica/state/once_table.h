@@ -141,6 +141,9 @@ class OnceTable final : public storage::SnapshotPart {
   std::optional<std::string> stored_replies(uint64_t id, uint64_t connection, uint64_t first) const;
   // The key and the session number of each proxy.
   const std::set<std::pair<uint64_t, uint64_t>>& proxies() const { return proxies_; }
+  // The renewals and receipts since cluster version 4, including those of closed sessions.
+  uint64_t proxy_writes() const { return proxy_writes_; }
+  void count_proxy_write();
   // The part of bytes() that receipts take.
   size_t receipt_bytes() const { return receipt_bytes_; }
 
@@ -162,8 +165,6 @@ class OnceTable final : public storage::SnapshotPart {
   static constexpr size_t kListedMax = 1000;
   // Includes expired sessions that are not removed yet.
   size_t count() const { return sessions_.size(); }
-  // The number of the session that was opened last.
-  uint64_t last_id() const { return last_id_; }
   // About how much memory the table takes.
   size_t bytes() const { return bytes_; }
   // 0: no limit, because no log entry has set one.
@@ -274,6 +275,7 @@ class OnceTable final : public storage::SnapshotPart {
   std::set<ExpiryKey> sessions_with_replies_;   // of the sessions that have cached replies
   std::map<uint64_t, size_t> counts_by_owner_;  // none is 0
   std::set<std::pair<uint64_t, uint64_t>> proxies_;
+  uint64_t proxy_writes_ = 0;
   uint64_t last_id_ = 0;
   size_t bytes_ = 0;
   size_t bytes_max_ = 0;

@@ -264,6 +264,7 @@ TEST(Subscribers, AreDisconnectedIfASnapshotHidesChangesThatAreNotified) {
     OneNode leader;
     Client writer(leader);
     if (notified) writer.call("CONFIG SET notify-keyspace-events KEA");
+    writer.call("RAFT.SESSION OPEN");  // not a proxy's, so it hides no message
     for (int i = 0; i < 5; ++i) writer.call("INCR n");
     writer.call("SAVE");
     auto snapshot = leader.read_snapshot({.term = leader.replica().consensus().term(),
