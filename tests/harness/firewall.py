@@ -31,7 +31,7 @@ class Firewall:
         self.numbers = {}  # of the shard, by node
         self.listeners = {}  # by node; they accept connections even while it is down
         self.blocked = set()
-        self.connections = {}  # their links, by socket
+        self.connections = {}  # their source ports and receiving shards, by socket
         self.detours = {}  # the node that a new connection reaches, by the node that was dialed
 
     def protect(self, shard):
@@ -46,7 +46,12 @@ class Firewall:
     def block(self, *links):
         """Each link is (sending shard, receiving shard). All other links are opened."""
         self.blocked = set(links)
-        shut_down(*(one for one, link in list(self.connections.items()) if link in self.blocked))
+        shut_down(*(one for one, ends in list(self.connections.items()) if self._is_blocked(*ends)))
+
+    def _is_blocked(self, port, receiver):
+        """Identifies the sender only if it matters. On a busy machine, that can take longer than a node waits for a handshake."""
+        senders = {source for source, target in self.blocked if target == receiver}
+        return bool(senders) and self._shard_at(port) in {*senders, None}
 
     def _shard_at(self, port):
         with open("/proc/net/tcp") as table:
@@ -59,9 +64,9 @@ class Firewall:
                 threading.Thread(target=self._relay, args=(*listener.accept(), node), daemon=True).start()
 
     def _relay(self, near, address, node):
-        link = self.connections[near] = (self._shard_at(address[1]), self.numbers[node])
+        ends = self.connections[near] = (address[1], self.numbers[node])
         with near, contextlib.suppress(OSError):
-            if link[0] is not None and link not in self.blocked:
+            if not self._is_blocked(*ends):
                 with socket.create_connection((INSIDE, self.detours.get(node, node).peer_port)) as far:
                     threading.Thread(target=self._copy, args=(far, near), daemon=True).start()
                     self._copy(near, far)

@@ -44,11 +44,12 @@ class RunbookTestCase(unittest.TestCase):
         self.shards = self.sharded.shards
         self.seed = 1  # the shard that raftkv-cli connects to
 
-    def cli(self, command):
-        """Runs a shell command line, so that printed advice can be passed as it is. Returns the exit code and the output."""
+    def cli(self, command, timeout_s=3):
+        """Runs a shell command line, so that printed advice can be passed as it is. Returns the exit code and the output.
+        The default timeout is short, because some commands wait that long for each stopped shard."""
         nodes = "" if "--nodes" in command else f" --nodes {self.shards[self.seed].node_list}"
         done = subprocess.run(
-            ["bash", "-c", f"raftkv-cli {command}{nodes} --timeout_ms={3000 * TIME_FACTOR:.0f}"],
+            ["bash", "-c", f"raftkv-cli {command}{nodes} --timeout_ms={1000 * timeout_s * TIME_FACTOR:.0f}"],
             cwd=self.folder,
             env={**os.environ, "PATH": f"{BUILD_DIR}:{os.environ['PATH']}", **self.login},
             capture_output=True,
@@ -58,8 +59,8 @@ class RunbookTestCase(unittest.TestCase):
         self.transcript += f"\n$ raftkv-cli {command}\n{done.stdout}{done.stderr}"
         return done.returncode, done.stdout + done.stderr
 
-    def must(self, command):
-        code, output = self.cli(command)
+    def must(self, command, **options):
+        code, output = self.cli(command, **options)
         self.assertEqual(code, 0, self.transcript)
         return output
 
@@ -105,7 +106,7 @@ class RunbookTestCase(unittest.TestCase):
         self.eventually(lambda: self.read() == self.expected, "the keys are deleted")
 
     def back_up(self):
-        self.must("backup --to archive")
+        self.must("backup --to archive", timeout_s=30)
         self.backed_up = dict(self.expected)
         self.cluster_id = self.shards[1].wait_leader().raft()["raft_cluster_id"]
 
@@ -121,7 +122,7 @@ class RunbookTestCase(unittest.TestCase):
     def assert_recovered(self):
         self.eventually(lambda: self.most_grants() == 1, "no lock is granted twice")
         self.assertEqual(self.read(), self.expected, self.transcript)
-        self.must("backup --to archive")
+        self.must("backup --to archive", timeout_s=30)
         self.eventually(self.is_well, "all is well")
         self.eventually(lambda: self.cli("shards")[0] == 0, "each slot has one owner")
         self.assertEqual(len({shard_state(shard)["cluster_version"] for shard in self.shards.values()}), 1)
