@@ -263,7 +263,8 @@ class Superseding(RunbookTestCase):
         for group in original.values():
             self.await_detached(group.start())
             self.assertIn("\nsuspension superseded it ", shard_state(group)["record"])
-            self.eventually(lambda group=group: re.search(advice, str(status(group.nodes[0])["findings"])), "the node names the cause")
+            self.eventually(lambda node=group.nodes[0]: any(re.search(advice, one["what"] + one["advice"]) for one in status(node)["findings"]),
+                            "the node names the cause")
 
     def test_the_cause_is_not_stored_while_a_rollback_is_possible(self):
         original, create = self.start_copy("--max_cluster_version=3")
