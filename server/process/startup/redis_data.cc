@@ -123,6 +123,8 @@ bool snapshots_show_other_nodes(const std::string& data_dir) {
 // 'cp -p' of the node's last dump changes only the file's status change time. So do hard links, and
 // a chown or a copy of the whole volume, but the last two also affect the import marker.
 bool last_dump_was_restored(const RedisFiles& files) {
+  // The node itself may have removed RedisPaths::last_dump_link() just before a crash.
+  if (files.aof_is_placeholder()) return false;
   const RedisPaths& paths = files.paths();
   const auto status_of = [](const std::string& path) {
     struct stat file{};

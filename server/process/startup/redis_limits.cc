@@ -81,8 +81,10 @@ void fit_memory_limit(Config& config, bool may_lower) {
   LOG_IF(WARNING, has_eviction_policy(config) && !config.given.has("maxmemory"))
       << "maxmemory is not set, but unlike Redis, RaftKV has a default: " << human_bytes(maxmemory)
       << (may_lower && has_import_under_default_limit(config)
-              ? ". To protect the imported keys, maxmemory-policy is not applied, so writes fail "
-                "at that limit. To evict keys instead, add maxmemory to the configuration"
+              ? ". To protect the imported keys, maxmemory-policy is not applied when a single "
+                "node starts, so writes fail at that limit. To evict keys instead, add maxmemory "
+                "to the configuration and restart. A cluster keeps its stored policy, which CONFIG "
+                "SET changes"
               : ". Keys are evicted at that limit. To prevent that, remove maxmemory-policy");
   const uint64_t fitting = fitting_data_bytes();
   if (maxmemory <= fitting) return;

@@ -427,6 +427,17 @@ class AppendOnlyFiles(WithFiles):
         self.start(*AOF, "--dir", "copy")
         self.assertEqual(call("DBSIZE"), 2)
 
+    def test_a_crash_while_the_link_is_replaced_is_not_taken_for_a_restore(self):
+        with self.running(*AOF):
+            self.assertEqual(call("INCR", "x"), 1)
+        with self.running("--save", ""):
+            self.assertEqual([call("SAVE"), call("INCR", "x")], ["OK", 2])
+        stopped = (self.home / self.write("clock", "tick")).stat().st_mtime_ns
+        until(lambda: (self.home / self.write("clock", "tick")).stat().st_mtime_ns > stopped, 30, "the file system's clock advances")
+        (self.home / "appendonlydir/appendonly.aof.last-dump").unlink()
+        self.start()
+        self.assertEqual(call("GET", "x"), b"2")
+
     def test_no_key_expires_during_the_replay(self):
         lines = ["SET kept 1 PXAT 5", "INCR kept", "PERSIST kept", "SET gone 1", "PEXPIREAT gone 5", "INCR gone"]
         lines += ["HSET h a 1 b 1", "HPEXPIREAT h 5 FIELDS 2 a b", "HPERSIST h FIELDS 2 a b"]
