@@ -188,6 +188,7 @@ void ProxiedConnection::on_reply(const sidecar::Frame& frame) {
   status_ = frame.detail;
   resumable_.on_reply(requests_.front(), has(sidecar::kWatching));
   if (next_login_) login_ = *std::exchange(next_login_, std::nullopt);
+  has_ever_logged_in_ |= login_.count != 0;
   if (next_settings_) settings_ = *std::exchange(next_settings_, std::nullopt);
   if (!has(sidecar::kInMulti)) {
     if (transaction_.count != 0) std::exchange(transaction_, {});  // frees its memory
@@ -325,7 +326,8 @@ void ProxiedConnection::fail_requests(size_t count) {
 }
 
 void ProxiedConnection::finish_if_done() {
-  if (lacks_login() && is_backlogged()) {
+  // After RESET, the unread replies may be those of the earlier login.
+  if (needs_login_ && !has_ever_logged_in_ && is_backlogged()) {
     to_client.clear();
     finished_ = true;
   }

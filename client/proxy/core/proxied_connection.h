@@ -126,6 +126,7 @@ class ProxiedConnection {
   resp::RequestParser parser_;
   bool parser_is_strict_ = false;  // it applies Redis's limits for unauthenticated clients
   bool needs_login_ = false;
+  bool has_ever_logged_in_ = false;
   bool client_eof_ = false;
   bool draining_ = false;
   uint64_t cut_pipeline_at_ms_ = 0;

@@ -344,6 +344,13 @@ TEST_F(Sidecar, TheLimitsForStrangersApplyUntilALogin) {
   EXPECT_TRUE(connection->finished());
 }
 
+TEST_F(Sidecar, ResetKeepsTheUnreadRepliesOfTheEarlierLogin) {
+  client.call("SETRANGE k 300000 v");
+  client.call("ACL SETUSER default >p");
+  EXPECT_THAT(call("AUTH p\nGET k\nRESET"), EndsWith("v\r\n+RESET\r\n"));
+  EXPECT_EQ(call("AUTH p"), "+OK\r\n");
+}
+
 TEST_F(Sidecar, APasswordIsNeverStoredAndARevokedOneEndsTheConnection) {
   client.call("ACL SETUSER u on >hunter2 ~* +@all");
   EXPECT_EQ(call("AUTH u hunter2\nINCR n"), "+OK\r\n:1\r\n");
