@@ -9,6 +9,7 @@
 #include <string>
 
 #include "server/command/info/info.h"
+#include "server/replica/memory/headroom.h"
 #include "server/settings/machine_memory.h"
 #include "storage/log/identity.h"
 
@@ -21,11 +22,19 @@ uint64_t process_overhead_bytes() {
   return 32 * kMiB + 256 * kMiB / small_machine_divisor(usable_memory());
 }
 
-// Leaves an eighth of the data's size for fragmentation. Never below the default maxmemory.
+// Includes what MemoryBudget allows for fragmentation, and for the old values that a snapshot
+// retains.
+uint64_t peak_heap_bytes(uint64_t maxmemory) {
+  return maxmemory + maxmemory / 8 + headroom_above(maxmemory) / 4;
+}
+
+// In whole MiB, and never below the default maxmemory.
 uint64_t fitting_data_bytes() {
   const uint64_t usable = usable_memory();
   const uint64_t left = usable - std::min(usable, process_overhead_bytes());
-  return std::max(left / 9 * 8, usable / 5 * 2 + kMiB) / kMiB * kMiB;
+  uint64_t fitting = (usable / 5 * 2 + kMiB) / kMiB * kMiB;
+  while (peak_heap_bytes(fitting + kMiB) <= left) fitting += kMiB;
+  return fitting;
 }
 
 bool has_eviction_policy(const Config& config) {

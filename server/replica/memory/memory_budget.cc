@@ -3,14 +3,12 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/replica/memory/headroom.h"
+
 namespace raftkv::server {
 
 namespace {
 
-constexpr size_t kHeadroomMin = size_t{64} << 20;
-// Memory that the process needs besides the dataset: code, stacks, the log's cache and memtables,
-// and the copies of a large entry in flight.
-constexpr size_t kProcessBytes = size_t{512} << 20;
 constexpr size_t kFragmentedMaxMin = size_t{24} << 20;
 constexpr size_t kTableBytesMin = size_t{32} << 20;
 constexpr size_t kSlackMin = size_t{16} << 20;
@@ -46,10 +44,7 @@ class CountedReply {
 }  // namespace
 
 size_t MemoryBudget::headroom() const {
-  const size_t limit = limits_.smallest();
-  const size_t unused = add_saturating(limit, limit / 2);  // of the memory, if `limit` is 40 %
-  const size_t left = std::min(limit, bytes_over(unused, kProcessBytes));
-  return std::max({left, limit / 4, kHeadroomMin});
+  return headroom_above(limits_.smallest());
 }
 
 size_t MemoryBudget::max_used_after(MemoryClass write) const {

@@ -501,21 +501,21 @@ class MemoryLimits(WithFiles):
             replies = [call("SETRANGE", key, 500_000, "x") for key in range(130)]
             self.assertIn("OOM", str(replies[-1]))
             keys = call("DBSIZE")
-        with self.running(*policy, "--maxmemory", "56mb", **self.limited):
+        with self.running(*policy, "--maxmemory", "52mb", **self.limited):
             self.assertEqual([call("SET", "x", 1), setting("maxmemory-policy")], ["OK", "allkeys-lru"])
         self.start(*policy, **self.limited)  # over the limit, and with a stored policy
         self.assertIn("OOM", call("SET", "y", 1))
         self.assertEqual([call("DBSIZE"), call("LLEN", "jobs")], [keys + 1, 2])
 
     def test_the_highest_maxmemory_of_larger_containers(self):
-        for memory, fitting in (256, 170), (512, 398), (767, 624), (768, 597), (1536, 1223), (3072, 2474):
+        for memory, fitting in (256, 156), (512, 377), (767, 554), (768, 533), (1536, 1002), (3072, 2024):
             with self.running(*self.CACHE, "--maxmemory", f"{memory}mb", **self.limit(memory)):
                 self.assertEqual(int(setting("maxmemory")), fitting << 20, memory)
 
     @pytest.mark.long
     def test_larger_caches_survive_with_three_quarters_of_the_memory(self):
         value = os.urandom(30_000)
-        for memory in 256, 512, 768:
+        for memory in 256, 512, 768, 1536:
             words = *self.CACHE, "--maxmemory", f"{memory * 3 // 4}mb", "--save", "1 1", "--dbfilename", f"{memory}.rdb"
             node = self.start(*words, **self.limit(memory))
             with Connection((HOST, 6379), 2 * SECONDS) as client:
