@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.harness.cluster import TIME_FACTOR, Cluster, Node, patience, until
+from tests.harness.cluster import TIME_FACTOR, LONG_TIMEOUTS, Cluster, Node, patience, until
 from tests.harness.wire import ConnectionLost
 
 pytestmark = pytest.mark.long
@@ -198,7 +198,7 @@ class EveryFile(unittest.TestCase):
 @unittest.skipUnless("RAFTKV_OLD_SERVER" in os.environ, "needs the previous release in RAFTKV_OLD_SERVER")
 class Rollback(unittest.TestCase):
     def test_changing_between_releases_is_not_mistaken_for_damage(self):
-        cluster = Cluster(1)
+        cluster = Cluster(1, LONG_TIMEOUTS)  # in release 1.2, a single node steps down if its disk is slow
         node, old = cluster.nodes[0], True
         node.arguments = lambda: [os.environ["RAFTKV_OLD_SERVER"], *Node.arguments(node)[1:]] if old else Node.arguments(node)
         with cluster:
