@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <chrono>
 #include <future>
 #include <mutex>
 #include <thread>
@@ -57,8 +58,9 @@ class ShardArchiver {
   std::shared_future<Result<BackupOutcome>> outcome_;  // last: it uses the rest
 };
 
-std::vector<ProbedShard> ask_listed_shards(ClusterProbe& probe) {
-  std::vector<ProbedShard> shards = probe.ask(kNodeTimeout);
+std::vector<ProbedShard> ask_listed_shards(ClusterProbe& probe,
+                                           std::chrono::milliseconds timeout = kNodeTimeout) {
+  std::vector<ProbedShard> shards = probe.ask(timeout);
   if (shards.size() > 1) std::erase_if(shards, [](const ProbedShard& one) { return !one.listed; });
   return shards;
 }
@@ -138,7 +140,13 @@ Result<ShardBackups> back_up_shards(const BackupPlan& plan, int64_t only) {
     // The target of a handoff has yet to hear of it.
     if (archivers.empty()) std::this_thread::sleep_for(kNodeTimeout);
     const bool was_single = shards.size() == 1;
-    shards = ask_listed_shards(probe);
+    const bool was_unknown = shards.front().number == 0;
+    shards = was_unknown ? ask_listed_shards(probe, plan.retry_timeout) : ask_listed_shards(probe);
+    if (was_unknown && shards.front().number == 0) {
+      return std::unexpected(
+          "no node listed the cluster's shards in time, so the backup may not cover all slots. "
+          "Rerun the backup, if necessary with a higher --timeout_ms");
+    }
     for (const ProbedShard& shard : shards) {
       RAFTKV_TRY(check_stands_for_shard(shard));
     }

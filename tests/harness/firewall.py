@@ -17,6 +17,14 @@ def shut_down(*sockets):
             one.shutdown(socket.SHUT_RDWR)
 
 
+def copy(source, sink):
+    with contextlib.suppress(OSError):
+        sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        while data := source.recv(1 << 16):
+            sink.sendall(data)
+    shut_down(source, sink)
+
+
 def open_files(process):
     for path in glob.glob(f"/proc/{process.pid}/fd/*"):
         with contextlib.suppress(OSError):
@@ -68,14 +76,6 @@ class Firewall:
         with near, contextlib.suppress(OSError):
             if not self._is_blocked(*ends):
                 with socket.create_connection((INSIDE, self.detours.get(node, node).peer_port)) as far:
-                    threading.Thread(target=self._copy, args=(far, near), daemon=True).start()
-                    self._copy(near, far)
+                    threading.Thread(target=copy, args=(far, near), daemon=True).start()
+                    copy(near, far)
         del self.connections[near]
-
-    @staticmethod
-    def _copy(source, sink):
-        with contextlib.suppress(OSError):
-            sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            while data := source.recv(1 << 16):
-                sink.sendall(data)
-        shut_down(source, sink)
