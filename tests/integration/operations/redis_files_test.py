@@ -119,6 +119,7 @@ class Dumps(WithFiles):
             (self.home / "dump.rdb.raftkv-tmp").rmdir()
             self.assertEqual([call("GET", "x"), call("SAVE"), persistence()["rdb_last_bgsave_status"]], [b"1", "OK", "ok"])
 
+    @pytest.mark.long
     @unittest.skipUnless("RAFTKV_OLD_SERVER" in os.environ, "needs the previous release in RAFTKV_OLD_SERVER")
     def test_the_previous_release_accepts_a_report_with_a_dump_problem(self):
         (self.home / "dump.rdb.raftkv-tmp").mkdir()
