@@ -6,6 +6,7 @@ import functools
 import multiprocessing
 import os
 import unittest
+from unittest import mock
 
 import pytest
 
@@ -26,7 +27,24 @@ def pytest_addoption(parser):
     parser.addoption("--tier", action="append", choices=TIERS, help="run only the cases of this tier; may be repeated")
 
 
-def pytest_configure():
+class MainThreadWorkers:
+    """Keeps the cases of each xdist worker on its main thread.
+
+    With --verbose, xdist first asks a new worker for its platform. If the main thread is still finishing that request,
+    execnet before 2.1 runs the cases on another thread. There, timeouts cannot use a signal, and with Python 3.11 every
+    forked multiprocessing.Process exits with status 1."""
+
+    def __init__(self, options):
+        self.options = options
+
+    @pytest.hookimpl(hookwrapper=True, optionalhook=True)
+    def pytest_xdist_newgateway(self):
+        with mock.patch.object(self.options, "verbose", 0):
+            yield
+
+
+def pytest_configure(config):
+    config.pluginmanager.register(MainThreadWorkers(config.option))
     os.environ["PYTHONPATH"] = ROOT  # for the modules that cases run as programs
     os.environ.setdefault("TSAN_OPTIONS", f"suppressions={ROOT}/tests/tsan.supp")
     unittest.TestCase.subTest = annotated_subtest
