@@ -21,7 +21,7 @@ LOADS = {
 }
 KEYS = 1000
 # Heartbeats are rare, so that they hardly count. The other limits keep a slow leader in office.
-FLAGS = ("--heartbeat_ms=1000", "--election_timeout_ms=10000", "--disk_stall_ms=60000")
+FLAGS = ("--heartbeat_ms=1000", "--election_timeout_ms=10000", "--disk_stall_ms=60000", "--main_thread_stall_ms=60000")
 IDLE_S = 2  # a multiple of the periods of the heartbeats and of the server's sampling
 WARM_UP_REQUESTS = 50
 
@@ -34,6 +34,10 @@ class CountedNode(BenchNode):
         # The server's sampling, twice a second, is not counted.
         options += ("--toggle-collect=raftkv::server::Server::tick()", "--collect-atstart=yes")
         return ["valgrind", *options, f"--vgdb-prefix={self.home}/vgdb", self.cluster.launcher[-1], *super().arguments()[2:]]
+
+    def call(self, *args, timeout=120):
+        """Callgrind translates the code of each command when it first runs, which takes seconds."""
+        return super().call(*args, timeout=timeout)
 
     def callgrind(self, *command):
         subprocess.run(["vgdb", f"--vgdb-prefix={self.home}/vgdb", *command], check=True, capture_output=True, timeout=120)

@@ -60,8 +60,8 @@ def timeout_flags():
     """The default flags of each node. A test's own flags override them."""
     if not tolerance.long_timeouts:
         return SCALED_TIMEOUTS
-    # The limit for one command also counts the time that the node waits for a core.
-    return [*ONE_LEADER, f"--main_thread_busy_ms={round(300_000 * TIME_FACTOR)}"]
+    # The limits of the main thread also count the time that it waits for a core.
+    return [*ONE_LEADER, f"--main_thread_busy_ms={round(300_000 * TIME_FACTOR)}", f"--main_thread_stall_ms={round(20_000 * TIME_FACTOR)}"]
 
 
 def patience(seconds):
