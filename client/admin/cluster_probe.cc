@@ -33,14 +33,39 @@ uint32_t shard_number_of(const ClusterStatus& status) {
   return number;
 }
 
+// The topology is part of the replicated state, so a node that starts or joins looks unsharded.
+bool knows_topology(const NodeStatus& node) {
+  return node.shard.configured || (node.applied_index != 0 && node.info.text("loading") != "1");
+}
+
+// True for errors that waiting does not resolve, such as a wrong password or port.
+bool has_permanent_error(const NodeStatus& node) {
+  if (node.known_error != nullptr)
+    return node.known_error->rule != Rule::kHangs && node.known_error->rule != Rule::kNoPlace;
+  return node.refused && !node.error.starts_with("LOADING") && !node.error.starts_with("BUSY");
+}
+
+std::string unknown_topology_error(const std::vector<NodeStatus>& nodes) {
+  if (const auto up = std::ranges::find_if(nodes, &NodeStatus::up); up != nodes.end()) {
+    return fmt::format(
+        "{} is still loading its data or waiting for a leader; run 'raftkv-cli doctor', and try "
+        "again",
+        up->address.to_string());
+  }
+  const auto permanent = std::ranges::find_if(nodes, has_permanent_error);
+  const NodeStatus& node = permanent == nodes.end() ? nodes.front() : *permanent;
+  return with_advice(
+      fmt::format("no node is reachable ({}: {})", node.address.to_string(), node.error),
+      node.known_error != nullptr ? node.known_error->advice
+                                  : "Check --nodes and make sure the nodes are running");
+}
+
 // Asks only the fastest node, so that one which hangs delays no command in an unsharded cluster.
 bool may_have_shards(const std::vector<Address>& nodes, std::chrono::milliseconds timeout) {
   const NodeStatus node =
       query_one(fastest_first(nodes, timeout).front(), std::min(timeout, kNodeTimeout));
-  if (node.shard.configured) return true;
-  // A node that joins or starts does not know yet.
-  const bool knows = node.refused || (node.leader_id != 0 && node.applied_index != 0);
-  return !knows && nodes.size() > 1;
+  if (node.refused && has_permanent_error(node)) return false;
+  return node.shard.configured || node.leader_id == 0 || !knows_topology(node);
 }
 
 }  // namespace
@@ -73,7 +98,8 @@ std::vector<ProbedShard> ClusterProbe::ask(std::chrono::milliseconds timeout) {
     const uint32_t number = given[0].number = shard_number_of(status);
     if (only_ != 0 && number == only_ && !status.mixed()) return given;
     if (!learn(given)) {
-      if (only_ != 0 && number != 0 && number != only_) given.clear();
+      if (only_ != 0 && number != only_ && std::ranges::any_of(status.nodes, knows_topology))
+        given.clear();
       return given;
     }
     add_unlisted(status);
@@ -89,6 +115,26 @@ std::vector<ProbedShard> ClusterProbe::ask(std::chrono::milliseconds timeout) {
       events.insert(events.end(), node.events.begin(), node.events.end());
   }
   return newer;
+}
+
+Result<std::vector<ProbedShard>> ClusterProbe::discover(std::chrono::milliseconds timeout) {
+  constexpr std::chrono::milliseconds kRetryDelay{100};
+  const auto start = Clock::now();
+  // Later attempts allow more time, in case the nodes or the network are slow.
+  for (auto attempt_timeout = std::min(timeout, kNodeTimeout);;) {
+    std::vector<ProbedShard> shards = ask(attempt_timeout);
+    if (shards.empty()) return std::unexpected(no_such_shard(only_));
+    const std::vector<NodeStatus>& nodes = shards.front().status.nodes;
+    if (!shards_.empty() || std::ranges::any_of(nodes, knows_topology)) return shards;
+    const bool is_permanent = std::ranges::all_of(nodes, has_permanent_error);
+    if (is_permanent && only_ == 0) return shards;
+    const auto elapsed = std::chrono::ceil<std::chrono::milliseconds>(Clock::now() - start);
+    const auto remaining = timeout - elapsed - kRetryDelay;
+    if (is_permanent || remaining < kRetryDelay)
+      return std::unexpected(unknown_topology_error(nodes));
+    std::this_thread::sleep_for(kRetryDelay);
+    attempt_timeout = std::min(remaining, kNodeTimeout + elapsed);
+  }
 }
 
 // True if shards have come or gone.
@@ -180,13 +226,7 @@ Result<std::vector<ProbedShard>> find_shards(const std::vector<Address>& nodes, 
                                              std::chrono::milliseconds timeout) {
   if (only == 0 && !may_have_shards(nodes, timeout))
     return std::vector<ProbedShard>{{.number = 1, .nodes = nodes, .slots = SlotSet::all()}};
-  std::vector<ProbedShard> shards = ClusterProbe(nodes, only).ask(std::min(timeout, kNodeTimeout));
-  if (shards.empty()) return std::unexpected(no_such_shard(only));
-  const NodeStatus& first = shards.front().status.nodes.front();
-  if (only != 0 && shards.front().number == 0) {
-    return std::unexpected(fmt::format("could not locate shard {} ({}: {})", only,
-                                       first.address.to_string(), first.error));
-  }
+  std::vector<ProbedShard> shards = RAFTKV_TRY(ClusterProbe(nodes, only).discover(timeout));
   if (shards.size() > 1 && !shards.back().listed) {
     return std::unexpected(
         fmt::format("{} is not part of the same cluster as the other nodes; check --nodes",

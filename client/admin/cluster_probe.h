@@ -38,6 +38,10 @@ class ClusterProbe {
   // The listed shards by number, then unlisted ones among the given nodes. A single element means
   // that there are no other shards to mention. Empty if there is no shard `only`.
   std::vector<ProbedShard> ask(std::chrono::milliseconds timeout);
+  // Repeats ask() until a node that knows the topology has answered, and fails after `timeout`.
+  // Never empty. If all nodes reject the query, for example because of a wrong password, the result
+  // has the given nodes as shard 0, and the caller's next request reports that.
+  Result<std::vector<ProbedShard>> discover(std::chrono::milliseconds timeout);
 
  private:
   struct Shard {
@@ -63,9 +67,8 @@ class ClusterProbe {
 // The error if ClusterProbe::ask() has returned nothing.
 std::string no_such_shard(int64_t number);
 
-// The shards of `nodes`, or only shard `only` unless that is 0. Never empty. If no node answers,
-// the result has the given nodes, and the caller's next request reports that. Without shards,
-// `status` may be empty.
+// The shards of `nodes`, or only shard `only` unless that is 0. See ClusterProbe::discover().
+// Without shards, `status` may be empty.
 Result<std::vector<ProbedShard>> find_shards(const std::vector<Address>& nodes, int64_t only,
                                              std::chrono::milliseconds timeout);
 

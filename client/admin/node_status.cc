@@ -17,7 +17,7 @@ namespace {
 using Question = std::vector<std::string>;
 
 const std::vector<Question> kStatusQueries = {
-    {"INFO", "server", "memory", "stats", "keyspace", "raft"},
+    {"INFO", "server", "memory", "persistence", "stats", "keyspace", "raft"},
     {"RAFT.MEMBERS", "LIST"},
     {"RAFT.FINDINGS"}};
 
@@ -330,7 +330,8 @@ NodeStatus query_one(const Address& address, std::chrono::milliseconds timeout) 
   const Deadline deadline = Clock::now() + timeout;
   auto connection = connect_to_node(node, deadline);
   if (!connection) return node;
-  if (const auto asked = ask_all(node, {{"INFO", "raft"}}, *connection, deadline); !asked) {
+  if (const auto asked = ask_all(node, {{"INFO", "persistence", "raft"}}, *connection, deadline);
+      !asked) {
     node.error = asked.error().text;
   }
   return node;

@@ -33,8 +33,9 @@ int64_t snapshot_unix_ms(const storage::SnapshotHeader& header) {
 }  // namespace
 
 Result<> check_may_remove_old_files(const BackupPlan& plan, const std::string& shard_id) {
-  const std::vector<ProbedShard> shards = ClusterProbe(plan.nodes, 0).ask(kNodeTimeout);
-  if (shards.front().number == 0)
+  const auto shards =
+      ClusterProbe(plan.nodes, 0).discover(plan.retry_timeout).value_or(std::vector<ProbedShard>());
+  if (shards.empty() || shards.front().number == 0)
     return std::unexpected("old files will not be deleted (--keep) until a node is reachable");
   const std::string location = plan.location.canonical_text();
   SlotSet served;

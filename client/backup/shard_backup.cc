@@ -58,9 +58,7 @@ class ShardArchiver {
   std::shared_future<Result<BackupOutcome>> outcome_;  // last: it uses the rest
 };
 
-std::vector<ProbedShard> ask_listed_shards(ClusterProbe& probe,
-                                           std::chrono::milliseconds timeout = kNodeTimeout) {
-  std::vector<ProbedShard> shards = probe.ask(timeout);
+std::vector<ProbedShard> without_unlisted(std::vector<ProbedShard> shards) {
   if (shards.size() > 1) std::erase_if(shards, [](const ProbedShard& one) { return !one.listed; });
   return shards;
 }
@@ -115,11 +113,7 @@ Result<> check_stands_for_shard(const ProbedShard& shard) {
 Result<ShardBackups> back_up_shards(const BackupPlan& plan, int64_t only) {
   constexpr int kRoundsMax = 10;
   ClusterProbe probe(plan.nodes, only);
-  std::vector<ProbedShard> shards = ask_listed_shards(probe);
-  if (shards.empty()) return std::unexpected(no_such_shard(only));
-  if (only != 0 && shards.front().number == 0)
-    return std::unexpected(
-        "no node is reachable; check that --nodes is correct and that the nodes are running");
+  auto shards = without_unlisted(RAFTKV_TRY(probe.discover(plan.retry_timeout)));
   ShardBackups backups;
   std::map<uint32_t, SlotSet> archived;  // the slots that each shard has had all through its backup
   std::map<uint32_t, uint64_t> gained;   // gained_time_ms() before its backup
@@ -140,18 +134,11 @@ Result<ShardBackups> back_up_shards(const BackupPlan& plan, int64_t only) {
     // The target of a handoff has yet to hear of it.
     if (archivers.empty()) std::this_thread::sleep_for(kNodeTimeout);
     const bool was_single = shards.size() == 1;
-    const bool was_unknown = shards.front().number == 0;
-    shards = was_unknown ? ask_listed_shards(probe, plan.retry_timeout) : ask_listed_shards(probe);
-    if (was_unknown && shards.front().number == 0) {
-      return std::unexpected(
-          "no node listed the cluster's shards in time, so the backup may not cover all slots. "
-          "Rerun the backup, if necessary with a higher --timeout_ms");
-    }
+    shards = without_unlisted(probe.ask(kNodeTimeout));
     for (const ProbedShard& shard : shards) {
       RAFTKV_TRY(check_stands_for_shard(shard));
     }
     if (was_single && shards.size() == 1) return backups;
-    backups.erase(0);
     SlotSet missing = SlotSet::all();
     for (const ProbedShard& shard : shards) {
       SlotSet& kept = archived[shard.number];
@@ -171,7 +158,7 @@ std::string follow_shards(const BackupPlan& plan, int64_t only) {
   for (bool told = false;;) {
     const Deadline next =
         Clock::now() + std::min<std::chrono::seconds>(plan.interval, std::chrono::seconds(5));
-    std::vector<ProbedShard> shards = ask_listed_shards(probe);
+    std::vector<ProbedShard> shards = without_unlisted(probe.ask(kNodeTimeout));
     if (shards.empty()) return no_such_shard(only);
     if (only != 0 && shards.front().number == 0 && archivers.empty()) {
       if (!std::exchange(told, true)) plan.notify("no node is reachable; retrying");

@@ -67,7 +67,7 @@ class ExportCommand : public CliCommand {
                       outcome->shard.detached
                           ? "that shard is restored or outdated, and belongs to no cluster. Point "
                             "--nodes at a serving shard"
-                          : "the other shards could not be discovered in time. Export again"));
+                          : "shards were added during the export. Export again"));
     }
     if (common.shard == 0) warn_of_older_files(console, {{0, *outcome}});
     return report(console, common, file_, *outcome);

@@ -96,7 +96,8 @@ class ImportCommand : public CliCommand {
                       "the files of other shards\n",
                       plural(check->missing_slots, "slot")));
     }
-    const auto shards = find_shards(plan_.nodes, common.shard, common.timeout());
+    const auto shards =
+        find_shards(plan_.nodes, common.shard, std::chrono::seconds(stall_timeout_s_));
     if (!shards) return refuse(console, json, shards.error().text);
     const ImportOutcome outcome =
         import_files(check->files, *shards, plan_, progress_line(console, check->keys));

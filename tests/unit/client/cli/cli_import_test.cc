@@ -277,11 +277,12 @@ TEST_F(CliImport, TimesOutAndSaysWhatHappened) {
   // A node that refuses the write may be late with its last refusal, and that outcome is unknown.
   CliRun run = import(ClosedPort());
   EXPECT_EQ(run.exit_code, kExitFailed);
-  EXPECT_THAT(run.err, HasSubstr("0 keys imported. It is safe to run the import again"));
-  FakeNode silent([](const Args&) { return hang_up(); });
+  EXPECT_THAT(run.err, HasSubstr("no node is reachable"));
+  FakeNode silent([](const Args& args) { return args[0] == "INFO" ? ok() : hang_up(); });
   run = import(silent);
   EXPECT_EQ(run.exit_code, kExitUnknown);
   EXPECT_THAT(run.err, HasSubstr("may or may not have been written"));
+  EXPECT_THAT(run.err, HasSubstr("It is safe to run the import again"));
   FakeNode full([](const Args&) { return text("-OOM memory"); });
   run = import(full, {"--json"});
   EXPECT_EQ(run.exit_code, kExitFailed);

@@ -82,7 +82,7 @@ class SnapshotNode {
     if (args[0] == "INFO") {
       return bulk(
           fmt::format("raft_node_id:{}\r\nraft_members:2\r\nraft_role:{}\r\nraft_term:2\r\n"
-                      "raft_leader_id:{}\r\n",
+                      "raft_leader_id:{}\r\nraft_applied_index:30\r\n",
                       id_, id_ == leader_ ? "leader" : "follower", leader_.load()));
     }
     if (args[0] == "RAFT.MEMBERS") return members_of(id_, leader_, members);
@@ -199,7 +199,8 @@ TEST_F(CliSnapshot, AFailureIsReportedWithTheNodesMessage) {
   EXPECT_THAT(Json::parse(failed.out)["error"], HasSubstr("no space left on device"));
   EXPECT_EQ(files(), 0u);
   const ClosedPort nobody;
-  failed = cli({"export", "--out", out_, "--nodes", nobody.address().to_string()});
+  failed =
+      cli({"export", "--out", out_, "--nodes", nobody.address().to_string(), "--timeout_ms=200"});
   EXPECT_EQ(failed.exit_code, kExitFailed);
   EXPECT_THAT(failed.err, HasSubstr("no node is reachable"));
 }
