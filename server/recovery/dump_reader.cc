@@ -8,6 +8,7 @@
 
 #include <algorithm>
 #include <array>
+#include <filesystem>
 #include <utility>
 
 #include "base/check.h"
@@ -84,6 +85,7 @@ class DumpReader {
                 << options_.file;
     }
     end_ = reader.offset();
+    index_keys();
     LOG_IF(WARNING, !reader.warning().empty()) << options_.file << ": " << reader.warning();
     dump_.digest =
         fmt::format("SHA-256 {} at cluster version {}", source.finish(), options_.cluster_version);
@@ -94,6 +96,9 @@ class DumpReader {
     switch (item) {
       case RdbReader::Item::kKey:
         return load_key(reader);
+      case RdbReader::Item::kResize:
+        storage::reserve_keys(reader, dump_.databases, table_bytes_left_);
+        return "";
       case RdbReader::Item::kLibrary:
         return dump_.libraries.add(reader.value());
       case RdbReader::Item::kAux:
@@ -121,6 +126,18 @@ class DumpReader {
     if (reader.expiry_ms() != RdbReader::kNoExpiry && reader.expiry_ms() <= 0) return "";
     if (!keeps_keys_ || storage::store_key(reader, dump_.databases)) return "";
     return fmt::format("duplicate key {}", key());
+  }
+
+  // How much memory may be reserved for keys that the file has only announced.
+  uint64_t table_bytes_max() const {
+    std::error_code no_file;
+    const uint64_t file_bytes = std::filesystem::file_size(options_.file, no_file);
+    const bool keeps_all_keys = keeps_keys_ && dump_.kept_bytes_max == UINT64_MAX;
+    return keeps_all_keys && !no_file ? std::min(file_bytes, dump_.bytes_max / 2) : 0;
+  }
+
+  void index_keys() {
+    while (dump_.databases.finish_load_slice()) continue;
   }
 
   std::string load_aux_field(std::string_view name, std::string_view value) {
@@ -175,6 +192,7 @@ class DumpReader {
   const ImportRdbOptions& options_;
   const bool keeps_keys_;
   Dump& dump_;
+  uint64_t table_bytes_left_ = table_bytes_max();
   uint64_t end_ = 0;
   storage::SnapshotHeaderReader fields_;
   storage::SnapshotHeaderReader header_;

@@ -65,10 +65,12 @@ Result<> RestoreOutput::copy_keys_to(data::Databases& databases) const {
   reader.set_unix_epoch(databases.unix_epoch());
   for (;;) {
     const auto item = RAFTKV_TRY(reader.next());
-    if (item == storage::RdbReader::Item::kEnd) return {};
+    if (item == storage::RdbReader::Item::kEnd) break;
     if (item == storage::RdbReader::Item::kKey && !storage::store_key(reader, databases))
       return Failure(fmt::format("duplicate key {}", printable_key(reader.key())));
   }
+  while (databases.finish_load_slice()) continue;
+  return {};
 }
 
 Result<> RestoreOutput::publish(const std::string& path) {

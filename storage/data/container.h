@@ -6,7 +6,12 @@
 //     class Editor : public Hash {                      // to change
 //       Editor(std::span<BTree> trees, LazyFreeQueue& lazy_free);
 //     };
+//     class Builder;                                    // to load
 //   };
+//
+// A builder creates a container from all its elements (btree/tree_builder.h). The encoding and the
+// order must be those that the editor produces from the same calls, because older releases replay
+// RESTORE with the editor.
 //
 // A tree of pages has no form until the editor gives it one:
 // `if (!tree.exists()) tree = BTree(...)`.

@@ -58,6 +58,12 @@ void Databases::replace_contents(Databases&& loaded) {
   }
 }
 
+bool Databases::finish_load_slice() {
+  return std::ranges::any_of(all_, [](const auto& keyspace) {
+    return keyspace != nullptr && keyspace->finish_load_slice();
+  });
+}
+
 void Databases::set_hash_seed(uint64_t hash_seed) {
   hash_seed_ = hash_seed;
   for (const auto& keyspace : all_) {

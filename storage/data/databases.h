@@ -51,6 +51,8 @@ class Databases {
   void clear();
   // See Keyspace::replace_contents(). Also takes over the count, the epoch and the version.
   void replace_contents(Databases&& loaded);
+  // See Keyspace::finish_load_slice().
+  [[nodiscard]] bool finish_load_slice();
 
   // All times in the dataset are those of the log's clock, which never jumps. This is the time of
   // that clock at which Unix time is 0: add it to a time from outside, subtract it from a time that

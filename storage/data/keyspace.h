@@ -230,8 +230,18 @@ class Keyspace {
   // provides a random number.
   const Entry* random_entry(uint64_t random) const;
 
-  // Makes room for this many keys at once, before a load. The keyspace must be empty.
+  // --- loading a file --------------------------------------------------------------------------
+
+  // Makes room for this many keys at once. The keyspace must be empty.
   void reserve(size_t keys);
+  // These add a key, without a record in the undo log. False if the key exists. Its expiry is not
+  // indexed yet, so no key may be changed or deleted, except by clear(), until the load is
+  // finished.
+  [[nodiscard]] bool load_string(std::string_view key, std::string_view value, TimeMs expiry);
+  [[nodiscard]] bool load_container(std::string_view key, ValueRef value, TimeMs expiry);
+  // Indexes the loaded keys for a few milliseconds, and frees room that was reserved but not used.
+  // True while there is more to do.
+  [[nodiscard]] bool finish_load_slice();
 
   // --- snapshot scans: an incremental point-in-time iteration ----------------------------------
 

@@ -137,6 +137,10 @@ void Table::reserve(size_t entries) {
   while (entries > kGrowAbove * bucket_count()) split_one();
 }
 
+void Table::shrink_to_fit() {
+  while (bucket_count() > kBucketsMin && size_ <= kGrowAbove * (bucket_count() - 1)) merge_one();
+}
+
 void Table::split_one() {
   append_bucket();
   const uint64_t new_bit = uint64_t{1} << level_;

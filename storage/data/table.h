@@ -97,6 +97,8 @@ class Table {
 
   // Makes room for this many entries at once. The table must be empty.
   void reserve(size_t entries);
+  // Shrinks the table to the size that inserting its entries would have given it.
+  void shrink_to_fit();
 
   // `draw` is a random number. Null if the table is empty.
   const Entry* random(uint64_t draw) const;

@@ -30,6 +30,29 @@ std::string describe_header_mismatch(const SnapshotHeader& header, SnapshotId id
   return "";
 }
 
+// Reports progress and notices a cancellation at each read, and thus also within a huge value.
+class LoadingSource final : public SnapshotFileSource {
+ public:
+  LoadingSource(const SnapshotFile& file, LoadProgress& progress)
+      : SnapshotFileSource(file), progress_(progress) {}
+
+  Result<size_t> read(char* to, size_t size) override {
+    // A few bytes are reported only while the keys are indexed, so that progress stays visible.
+    constexpr size_t kWithheldOneIn = 4096;
+    const size_t count = RAFTKV_TRY(SnapshotFileSource::read(to, size));
+    RAFTKV_TRY(report(count - count / kWithheldOneIn));
+    return count;
+  }
+  Result<> report(uint64_t bytes) {
+    progress_.bytes += bytes;
+    if (progress_.cancel) return make_error(ErrorCode::kCancelled, "loading was cancelled");
+    return {};
+  }
+
+ private:
+  LoadProgress& progress_;
+};
+
 // What a file has besides the keys.
 struct NonKeyState {
   SnapshotParts parts;
@@ -39,11 +62,9 @@ struct NonKeyState {
 // Reads the file to its end. Calls on_resize(reader, header so far) and on_key(reader, keys so far)
 // for what belongs to the dataset.
 template <typename OnResize, typename OnKey>
-Result<SnapshotHeader> read_snapshot(const SnapshotFile& file, SnapshotId id,
-                                     std::string_view shard_id, NonKeyState& non_key,
-                                     OnResize on_resize, OnKey on_key) {
+Result<SnapshotHeader> read_snapshot(ByteSource& source, SnapshotId id, std::string_view shard_id,
+                                     NonKeyState& non_key, OnResize on_resize, OnKey on_key) {
   using Item = RdbReader::Item;
-  SnapshotFileSource source(file);
   RdbReader reader(source, {.own = true});
   SnapshotHeaderReader header_reader;
   uint64_t keys = 0;
@@ -86,49 +107,42 @@ std::unexpected<Error> error_with_snapshot_name(SnapshotId id, const Error& erro
 
 Result<LoadedSnapshot> load_snapshot(const SnapshotFile& file, SnapshotId id,
                                      std::string_view shard_id, LoadProgress* progress) {
-  constexpr uint64_t kReportEvery = 1024;
-  // The fewest bytes that a key takes in the file. This bounds the table space reserved for the key
-  // count that the file claims.
-  constexpr uint64_t kKeyBytesMin = 3;
   LoadProgress unwatched;
   LoadProgress& shown = progress != nullptr ? *progress : unwatched;
   shown.bytes_total = file.size();
   data::Databases databases(0);
-  uint64_t room = file.size() / kKeyBytesMin;
+  uint64_t table_bytes_left = file.size();
   const auto make_room = [&](const RdbReader& reader, const SnapshotHeaderReader& known) {
     shown.keys_total += reader.keys_announced();
     if (databases.hash_seed() != known.hash_seed() && databases.size() == 0) {
       databases.set_hash_seed(known.hash_seed());
     }
-    data::Keyspace& keyspace = databases.at(reader.database());
-    if (keyspace.size() != 0) return;
-    const uint64_t keys = std::min(reader.keys_announced(), room);
-    keyspace.reserve(keys);
-    room -= keys;
+    reserve_keys(reader, databases, table_bytes_left);
   };
   const auto add = [&](const RdbReader& reader, uint64_t keys) -> Result<> {
     if (!store_key(reader, databases)) {
       return make_error(ErrorCode::kCorruption,
                         fmt::format("duplicate key {}", printable_key(reader.key())));
     }
-    if (keys % kReportEvery != 0) return {};
-    shown.keys = keys;
-    shown.bytes = reader.offset();
-    if (shown.cancel) return make_error(ErrorCode::kCancelled, "loading was cancelled");
+    shown.keys.store(keys, std::memory_order_relaxed);
     return {};
   };
   NonKeyState non_key;
-  auto header = read_snapshot(file, id, shard_id, non_key, make_room, add);
+  LoadingSource source(file, shown);
+  auto header = read_snapshot(source, id, shard_id, non_key, make_room, add);
   if (!header) return error_with_snapshot_name(id, header.error());
   if (databases.size() == 0) databases.set_hash_seed(header->hash_seed);
   if (databases.hash_seed() != header->hash_seed) {
     return error_with_snapshot_name(
         id, {ErrorCode::kCorruption, "keys appear before the snapshot header"});
   }
+  while (databases.finish_load_slice()) {
+    if (const auto reported = source.report(1); !reported)
+      return error_with_snapshot_name(id, reported.error());
+  }
   databases.set_count(header->databases);
   databases.set_unix_epoch(header->unix_epoch);
   databases.set_cluster_version(header->cluster_version);
-  shown.keys = databases.size();
   shown.bytes = file.size();
   return LoadedSnapshot{std::move(databases), std::move(*header), std::move(non_key.parts),
                         std::move(non_key.libraries)};
@@ -137,8 +151,9 @@ Result<LoadedSnapshot> load_snapshot(const SnapshotFile& file, SnapshotId id,
 Result<SnapshotHeader> verify_snapshot(const SnapshotFile& file, SnapshotId id,
                                        std::string_view shard_id) {
   NonKeyState unused;
+  SnapshotFileSource source(file);
   auto header = read_snapshot(
-      file, id, shard_id, unused, [](const RdbReader&, const SnapshotHeaderReader&) {},
+      source, id, shard_id, unused, [](const RdbReader&, const SnapshotHeaderReader&) {},
       [](const RdbReader&, uint64_t) { return Result<>(); });
   if (header) return header;
   // A damaged field can look like one of a newer release.

@@ -27,7 +27,10 @@ Result<> check_room_for_new_log(const std::string& data_dir, uint64_t data_bytes
 Result<> check_free_space(const std::string& data_dir, uint64_t data_bytes) {
   std::error_code error;
   const uint64_t free = std::filesystem::space(data_dir, error).available;
-  const uint64_t needed = storage::free_bytes_for_new_log(log_options_for_machine()) + data_bytes;
+  // Unlike Redis, a snapshot skips compression that would save less than a fifth.
+  const uint64_t snapshot_bytes = data_bytes + data_bytes / 4;
+  const uint64_t needed =
+      storage::free_bytes_for_new_log(log_options_for_machine()) + snapshot_bytes;
   if (error || free >= needed) return {};
   return make_error(
       ErrorCode::kDiskFull,

@@ -90,6 +90,8 @@ class BTree {
   std::string check_invariants() const;
 
  private:
+  friend class TreeBuilder;
+
   explicit BTree(Page* root) : root_(root) {}
   void apply(const Cursor& at, const Record& record, const Probe& probe, bool replaces);
   void erase(const Cursor& first, uint64_t number, LazyFreeQueue& lazy_free);

@@ -8,75 +8,12 @@
 
 #include "base/check.h"
 #include "storage/data/btree/packed_number.h"
+#include "storage/data/btree/packed_record.h"
 #include "storage/data/primitives/allocate.h"
 
 namespace raftkv::data {
 
 // --- records -----------------------------------------------------------------------------------
-
-// A record too long for a leaf, in its own allocation. Copies of the leaf share it.
-struct OutsideRecord {
-  References references;
-  uint32_t units;  // size of the allocation, in units of 64 bytes
-  size_t size;
-
-  char* data() { return reinterpret_cast<char*>(this + 1); }
-  std::string_view view() const { return {reinterpret_cast<const char*>(this + 1), size}; }
-};
-
-namespace {
-
-// Returns the size of `length` as a varint (LEB128), the form in which it precedes a key.
-size_t length_bytes(size_t length) {
-  size_t bytes = 1;
-  for (; length >= 0x80; length >>= 7) ++bytes;
-  return bytes;
-}
-
-char* write_length(char* to, size_t length) {
-  for (; length >= 0x80; length >>= 7) *to++ = static_cast<char>(length | 0x80);
-  *to++ = static_cast<char>(length);
-  return to;
-}
-
-size_t packed_size(const Record& record, Form form) {
-  const size_t size = record.key.size() + record.value.size();
-  return form.value == ValueForm::kAny ? length_bytes(record.key.size()) + size : size;
-}
-
-void pack(char* to, const Record& record, Form form) {
-  if (form.value == ValueForm::kAny) to = write_length(to, record.key.size());
-  if (!record.key.empty()) std::memcpy(to, record.key.data(), record.key.size());
-  if (record.value.empty()) return;
-  std::memcpy(to + record.key.size(), record.value.data(), record.value.size());
-}
-
-bool fits(std::string_view value, ValueForm form) {
-  switch (form) {
-    case ValueForm::kNone:
-    case ValueForm::kNoneWithIntegerKey:
-      return value.empty();
-    case ValueForm::kNumber:
-      return !value.empty() && value.size() == PackedNumber::size_from_last_byte(value.back());
-    case ValueForm::kAny:
-      return true;
-  }
-  return false;
-}
-
-OutsideRecord* make_outside(const Record& record, Form form, size_t packed) {
-  constexpr size_t kUnit = 64;
-  const size_t size = sizeof(OutsideRecord) + packed;
-  const size_t rounded = size_for_value(size, kUnit);
-  RAFTKV_CHECK(rounded % kUnit == 0 && rounded / kUnit <= UINT32_MAX,
-               "a record's memory size is misaligned or too large");
-  auto* outside =
-      new (allocate(rounded)) OutsideRecord{{}, static_cast<uint32_t>(rounded / kUnit), packed};
-  pack(outside->data(), record, form);
-  return outside;
-}
-
-}  // namespace
 
 size_t bytes_in_leaf(const Record& record, Form form) {
   const size_t packed = packed_size(record, form);
@@ -187,6 +124,7 @@ LeafPage* LeafPage::resize(LeafPage* page, size_t size, uint32_t outside_memory_
 
 template <typename Visit>
 uint32_t LeafPage::visit_outside_records(Position first, unsigned number, Visit visit) const {
+  static_assert(kOutsideMemoryUnitBytes == OutsideRecord::kUnitBytes);
   if (!has_outside_) return 0;
   uint32_t units = 0;
   for (Position at = first; at.index != first.index + number; at = next(at)) {
@@ -204,9 +142,7 @@ uint32_t LeafPage::share_outside_records(Position first, unsigned number) const 
 }
 
 uint32_t LeafPage::release_outside_records(Position first, unsigned number) {
-  return visit_outside_records(first, number, [](OutsideRecord* record) {
-    if (record->references.drop()) deallocate(record, kOutsideMemoryUnitBytes * record->units);
-  });
+  return visit_outside_records(first, number, [](OutsideRecord* record) { release(record); });
 }
 
 void LeafPage::defragment_outside_records(Relocator& relocator) {
@@ -219,7 +155,7 @@ void LeafPage::defragment_outside_records(Relocator& relocator) {
       if (!relocator.copies_shared()) continue;
       auto* own = new (allocate(bytes)) OutsideRecord{{}, record->units, record->size};
       std::memcpy(own->data(), record->data(), record->size);
-      if (record->references.drop()) deallocate(record, bytes);
+      release(record);
       record = own;
     }
     record = relocator.move(record, bytes);

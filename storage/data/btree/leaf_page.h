@@ -113,6 +113,8 @@ class LeafPage : public Page {
   }
 
  private:
+  friend class RecordBatch;
+
   static constexpr uint8_t kOutside = 255;  // as a length: the record is a pointer
   static constexpr size_t kOutsideMemoryUnitBytes = 64;
 

@@ -5,6 +5,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <vector>
 
 #include "storage/data/btree/record.h"
@@ -56,6 +57,10 @@ inline Page* add_ref(Page* page) {
 // Gives up a reference. The last one frees the page and all pages below it, which may take long:
 // see LazyFreeQueue.
 void release(Page* page);
+struct ReleasePage {
+  void operator()(Page* page) const { release(page); }
+};
+using PageRef = std::unique_ptr<Page, ReleasePage>;
 // Copies the page if it has other references, so that `page` may be changed.
 void unshare(Page*& page);
 // Defragments the leaf with the record at `rank`, and the pages above it that begin with that

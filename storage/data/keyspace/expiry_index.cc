@@ -2,16 +2,56 @@
 
 #include <algorithm>
 #include <iterator>
+#include <utility>
+
 #include "base/check.h"
 
 namespace raftkv::data {
 
-void ExpiryIndex::add(TimeMs expiry, Entry* entry, uint64_t hash) {
-  if (expiry == kNoExpiry) return;
+ExpiryIndex::Item ExpiryIndex::checked_item(TimeMs expiry, Entry* entry, uint64_t hash) {
   RAFTKV_CHECK(reinterpret_cast<uintptr_t>(entry) >> Item::kAddressBits == 0,
                "an entry's address is too wide for the expiry index");
-  RAFTKV_CHECK(set_.emplace(expiry, entry, hash).second, "an entry is already in the expiry index");
+  return {expiry, entry, hash};
+}
+
+void ExpiryIndex::add(TimeMs expiry, Entry* entry, uint64_t hash) {
+  if (expiry == kNoExpiry) return;
+  RAFTKV_CHECK(set_.insert(checked_item(expiry, entry, hash)).second,
+               "an entry is already in the expiry index");
   sum_ += expiry;
+}
+
+void ExpiryIndex::add_deferred(TimeMs expiry, Entry* entry, uint64_t hash) {
+  constexpr size_t kRunItems = 32'768;  // are sorted within the processor's cache
+  if (expiry == kNoExpiry) return;
+  if (unsorted_ == nullptr) unsorted_ = std::make_unique<Items>(set_.get_allocator());
+  unsorted_->push_back(checked_item(expiry, entry, hash));
+  if (unsorted_->size() == kRunItems) end_run();
+}
+
+void ExpiryIndex::end_run() {
+  std::vector<Item> items(unsorted_->begin(), unsorted_->end());  // sorts faster than a deque
+  std::sort(items.begin(), items.end(), Before());
+  unsorted_->assign(items.begin() + 1, items.end());
+  runs_.push_back({items.front(), std::move(unsorted_)});
+  std::push_heap(runs_.begin(), runs_.end());
+}
+
+void ExpiryIndex::merge_deferred(size_t count) {
+  if (unsorted_ != nullptr) end_run();
+  for (; count != 0 && !runs_.empty(); --count) {
+    std::pop_heap(runs_.begin(), runs_.end());
+    SortedRun& run = runs_.back();
+    set_.insert(set_.end(), run.first);
+    sum_ += run.first.expiry;
+    if (run.rest->empty()) {
+      runs_.pop_back();
+      continue;
+    }
+    run.first = run.rest->front();
+    run.rest->pop_front();
+    std::push_heap(runs_.begin(), runs_.end());
+  }
 }
 
 void ExpiryIndex::remove(TimeMs expiry, Entry* entry, uint64_t hash) {

@@ -7,8 +7,11 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <functional>
+#include <memory>
 #include <span>
+#include <vector>
 
 #include "base/check.h"
 #include "storage/data/entry.h"
@@ -61,6 +64,13 @@ class ExpiryIndex {
     if (parked_.size() > set_.size()) set_.swap(parked_);  // the smaller tree is moved
     set_.merge(parked_);
   }
+
+  // For a load. Inserting at random positions misses the cache at each level of the tree, so these
+  // entries are sorted first. Only memory() reflects them until merge_deferred() has indexed them.
+  void add_deferred(TimeMs expiry, Entry* entry, uint64_t hash);
+  // Indexes up to `count` deferred entries.
+  void merge_deferred(size_t count);
+  bool has_deferred() const { return unsorted_ != nullptr || !runs_.empty(); }
 
   // Calls move(), which returns a new address of `entry`, and indexes that instead. To remove and
   // add the entry would take longer, and split full nodes.
@@ -127,7 +137,22 @@ class ExpiryIndex {
     bool operator()(const Item& item, TimeMs time) const { return item.expiry < time; }
   };
 
+  // A deque frees its memory while it is consumed, so the tree can reuse that.
+  using Items = std::deque<Item, CountingAllocator<Item>>;
+  struct SortedRun {
+    // Reversed, so that the run with the earliest item is at the top of a heap.
+    bool operator<(const SortedRun& other) const { return Before()(other.first, first); }
+
+    Item first;
+    std::unique_ptr<Items> rest;
+  };
+
+  static Item checked_item(TimeMs expiry, Entry* entry, uint64_t hash);
+  void end_run();
+
   size_t bytes_ = 0;
+  std::unique_ptr<Items> unsorted_;  // deferred items; never empty
+  std::vector<SortedRun> runs_;      // a heap of the other deferred items
   absl::btree_set<Item, Before, CountingAllocator<Item>> set_;
   decltype(set_) parked_;
   __int128 sum_ = 0;  // of the expiry times

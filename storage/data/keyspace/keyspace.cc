@@ -299,6 +299,7 @@ void Keyspace::replace_contents(Keyspace&& loaded) {
       "a keyspace's contents were moved during a scan");
   RAFTKV_CHECK(impl_->undo == nullptr || impl_->undo->empty(),
                "a keyspace's contents were replaced while the undo log refers to them");
+  RAFTKV_CHECK(!from.live->expiry.has_deferred(), "a keyspace's contents were moved during a load");
   impl_->seed = from.seed;
   from.note_memory_change();
   auto fresh = std::exchange(from.live, std::make_unique<Impl::Contents>(from.seed));
@@ -449,9 +450,35 @@ const Entry* Keyspace::random_entry(uint64_t random) const {
   return impl_->depend_on_all_keys().table.random(random);
 }
 
+// --- loading a file ----------------------------------------------------------------------------
+
 void Keyspace::reserve(size_t keys) {
   impl_->note_memory_change();
   impl_->live->table.reserve(keys);
+}
+
+bool Keyspace::load_string(std::string_view key, std::string_view value, TimeMs expiry) {
+  if (const auto integer = canonical_integer(value)) {
+    return impl_->load(key, Entry::kIntegerRoom, expiry,
+                       [&](Entry& entry) { entry.set_integer(*integer); });
+  }
+  return impl_->load(key, Entry::room_for_string(key.size(), value.size()), expiry,
+                     [&](Entry& entry) { entry.set_string(value); });
+}
+
+bool Keyspace::load_container(std::string_view key, ValueRef value, TimeMs expiry) {
+  const size_t room = Entry::room_for_container(key.size(), value.type(), value.trees());
+  return impl_->load(key, room, expiry,
+                     [&](Entry& entry) { entry.set_container(value.type(), value.take_trees()); });
+}
+
+bool Keyspace::finish_load_slice() {
+  constexpr size_t kSliceKeys = 32'768;
+  const MemoryCeiling::UninterruptibleScope uninterruptible;
+  impl_->note_memory_change();
+  impl_->live->table.shrink_to_fit();
+  impl_->live->expiry.merge_deferred(kSliceKeys);
+  return impl_->live->expiry.has_deferred();
 }
 
 // --- scans and background work ------------------------------------------------------------------
@@ -464,6 +491,7 @@ void Keyspace::begin_scan(ScanKind kind, std::function<void(const Entry&)> on_en
 
 bool Keyspace::advance_scan(ScanKind kind, size_t entries) {
   RAFTKV_CHECK(scan_active(kind), "an inactive scan was advanced");
+  RAFTKV_CHECK(!impl_->live->expiry.has_deferred(), "a scan was advanced during a load");
   const bool more = impl_->scan(kind).advance(entries);
   if (!more) impl_->update_scan_state();
   return more;

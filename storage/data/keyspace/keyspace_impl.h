@@ -231,6 +231,25 @@ class Keyspace::Impl {
     }
   }
 
+  // Like assign(), for Keyspace::load_string() and load_container().
+  template <typename SetValue>
+  bool load(std::string_view key, size_t room, TimeMs expiry, SetValue set_value) {
+    const MemoryCeiling::UninterruptibleScope uninterruptible;
+    const uint64_t hash = live->table.hash(key);
+    live->table.prefetch_bucket(hash);  // arrives while the entry is created
+    Entry* fresh = Entry::create(key, room, expiry != kNoExpiry);
+    set_value(*fresh);
+    if (live->table.find(key, hash) != nullptr) {
+      discard(fresh);
+      return false;
+    }
+    mark_new(*fresh);
+    link(fresh, hash);  // before it has an expiry, which link() would index
+    fresh->set_expiry(expiry);
+    live->expiry.add_deferred(expiry, fresh, hash);
+    return true;
+  }
+
   Entry** must_find(std::string_view key, uint64_t hash) {
     Entry** slot = live->table.find(key, hash);
     RAFTKV_CHECK(slot != nullptr, "a key that was found earlier is missing");

@@ -133,4 +133,27 @@ void Hash::Editor::erase_earliest() {
   erase(std::string(ttls_.first().key().substr(1 + kExpiryBytes)));
 }
 
+Hash::Builder::Builder() : fields_(kSmallHash), ttls_(kFieldTtls) {}
+
+void Hash::Builder::add(std::string_view field, std::string_view value, TimeMs expiry) {
+  if (field.size() > kSmallBytesMax || value.size() > kSmallBytesMax ||
+      fields_.size() == kSmallFieldsMax || expiry != kNoExpiry) {
+    make_large();
+  }
+  fields_.add({field, value});
+  if (expiry == kNoExpiry) return;
+  const std::string key = key_by_expiry(expiry, field);
+  ttls_.add({key});
+  ttls_.add({key_by_field(field), std::string_view(key).substr(1, kExpiryBytes)});
+}
+
+void Hash::Builder::make_large() {
+  static_assert(kSmallFieldsMax * 2 * (kSmallBytesMax + 1) < RecordBatch::kBytesMax);
+  if (fields_.form() == kSmallHash) fields_.set_form({Order::kHash, kSmallHash.value});
+}
+
+bool Hash::Builder::finish(Trees& trees) {
+  return fields_.finish(trees[0]) && ttls_.finish(trees[1]);
+}
+
 }  // namespace raftkv::data

@@ -11,6 +11,7 @@
 #include <span>
 #include <string_view>
 
+#include "storage/data/btree/tree_builder.h"
 #include "storage/data/container.h"
 
 namespace raftkv::data {
@@ -24,6 +25,7 @@ class Hash {
   static constexpr size_t kSmallBytesMax = 64;
   // The latest expiry of a field that Redis accepts, in the year 4199.
   static constexpr int64_t kExpiryUnixMsMax = (int64_t{1} << 46) - 1;
+  class Builder;
   class Editor;
 
   explicit Hash(std::span<const BTree> trees)
@@ -113,6 +115,21 @@ class Hash::Editor : public Hash {
 
   BTree& fields_;
   BTree& ttls_;
+};
+
+class Hash::Builder {
+ public:
+  Builder();
+
+  // `expiry` is kNoExpiry, or not negative.
+  void add(std::string_view field, std::string_view value, TimeMs expiry = kNoExpiry);
+  void make_large();
+  // False if a field was added twice.
+  [[nodiscard]] bool finish(Trees& trees);
+
+ private:
+  TreeBuilder fields_;
+  TreeBuilder ttls_;
 };
 
 }  // namespace raftkv::data

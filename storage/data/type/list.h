@@ -5,6 +5,7 @@
 #include <span>
 #include <string_view>
 
+#include "storage/data/btree/tree_builder.h"
 #include "storage/data/container.h"
 
 namespace raftkv::data {
@@ -14,6 +15,7 @@ enum class ListEnd : uint8_t { kHead, kTail };
 class List {
  public:
   static constexpr Type kType = Type::kList;
+  class Builder;
   class Editor;
 
   explicit List(std::span<const BTree> trees) : elements_(trees.front()) {}
@@ -24,6 +26,8 @@ class List {
   uint64_t rank_of(ListEnd end) const { return end == ListEnd::kHead ? 0 : size() - 1; }
 
  private:
+  static constexpr Form kForm{Order::kRank, ValueForm::kNone};
+
   const BTree& elements_;
 };
 
@@ -44,6 +48,17 @@ class List::Editor : public List {
  private:
   BTree& elements_;
   LazyFreeQueue& lazy_free_;
+};
+
+class List::Builder {
+ public:
+  uint64_t size() const { return elements_.size(); }
+  // Appends the element at the tail.
+  void add(std::string_view element) { elements_.add({element}); }
+  Trees finish();
+
+ private:
+  TreeBuilder elements_{kForm};
 };
 
 }  // namespace raftkv::data

@@ -1,5 +1,7 @@
 #include "storage/data/type/set.h"
 
+#include <algorithm>
+#include <string>
 #include <utility>
 
 #include "base/check.h"
@@ -12,6 +14,12 @@ namespace {
 constexpr Form kIntsetForm{Order::kInserted, ValueForm::kNoneWithIntegerKey};
 constexpr Form kListpackForm{Order::kInserted, ValueForm::kNone};
 constexpr Form kHashtableForm{Order::kHash, ValueForm::kNone};
+
+// The encoding that a set of `size` members needs for another one, if it cannot be an intset.
+Set::Encoding encoding_to_add(std::string_view member, uint64_t size) {
+  const bool fits = size < Set::kListpackMembersMax && member.size() <= Set::kListpackBytesMax;
+  return fits ? Set::Encoding::kListpack : Set::Encoding::kHashtable;
+}
 
 }  // namespace
 
@@ -45,8 +53,7 @@ bool Set::Editor::add(std::string_view member) {
     members_.insert(is_last ? size() : rank_of(*number), {member});
     return true;
   }
-  const bool fits = size() < kListpackMembersMax && member.size() <= kListpackBytesMax;
-  convert_to(fits ? Encoding::kListpack : Encoding::kHashtable);
+  convert_to(encoding_to_add(member, size()));
   return members_.put({member});
 }
 
@@ -67,6 +74,34 @@ void Set::Editor::erase(const Cursor& at) {
   if (EditWatcher::current != nullptr) [[unlikely]]
     EditWatcher::current->on_element_change(at.key());
   members_.erase(at);
+}
+
+Set::Builder::Builder() : members_(kIntsetForm) {}
+
+void Set::Builder::add(std::string_view member) {
+  if (encoding_ == Encoding::kIntset && integers_.size() < kIntsetMembersMax) {
+    if (const auto number = canonical_integer(member)) return integers_.push_back(*number);
+  }
+  convert_to(encoding_to_add(member, integers_.size() + members_.size()));
+  members_.add({member});
+}
+
+void Set::Builder::convert_to(Encoding wanted) {
+  if (wanted <= encoding_) return;
+  encoding_ = wanted;
+  members_.set_form(wanted == Encoding::kListpack ? kListpackForm : kHashtableForm);
+  flush_integers();
+}
+
+void Set::Builder::flush_integers() {
+  std::ranges::sort(integers_);
+  for (const int64_t number : integers_) members_.add({std::to_string(number)});
+  integers_.clear();
+}
+
+bool Set::Builder::finish(Trees& trees) {
+  flush_integers();
+  return members_.finish(trees[0]);
 }
 
 }  // namespace raftkv::data

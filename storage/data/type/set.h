@@ -9,7 +9,9 @@
 #include <cstdint>
 #include <span>
 #include <string_view>
+#include <vector>
 
+#include "storage/data/btree/tree_builder.h"
 #include "storage/data/container.h"
 
 namespace raftkv::data {
@@ -22,6 +24,7 @@ class Set {
   static constexpr uint64_t kListpackMembersMax = 128;
   static constexpr size_t kListpackBytesMax = 64;
   enum class Encoding : uint8_t { kIntset, kListpack, kHashtable };
+  class Builder;
   class Editor;
 
   explicit Set(std::span<const BTree> trees) : members_(trees.front()) {}
@@ -58,6 +61,23 @@ class Set::Editor : public Set {
   uint64_t rank_of(int64_t number) const;
 
   BTree& members_;
+};
+
+class Set::Builder {
+ public:
+  Builder();
+
+  void add(std::string_view member);
+  void convert_to(Encoding wanted);
+  // False if a member was added twice.
+  [[nodiscard]] bool finish(Trees& trees);
+
+ private:
+  void flush_integers();
+
+  Encoding encoding_ = Encoding::kIntset;
+  std::vector<int64_t> integers_;  // the members of an intset, which are yet to be sorted
+  TreeBuilder members_;
 };
 
 }  // namespace raftkv::data

@@ -1,7 +1,9 @@
 #include "storage/data/type/sorted_set.h"
 
+#include <algorithm>
 #include <cmath>
 #include <cstring>
+#include <utility>
 
 #include "base/check.h"
 #include "storage/data/edit_watcher.h"
@@ -146,6 +148,48 @@ void SortedSet::Editor::erase(uint64_t rank, uint64_t number) {
     members_.erase(members_.find(it.member()));
   }
   order_.erase(rank, number, lazy_free_);
+}
+
+SortedSet::Builder::Builder() : members_(kSmallSortedSet), order_(kByScore) {
+  small_.reserve(kSmallMembersMax);
+  small_names_.reserve(kSmallMembersMax * kSmallBytesMax);
+}
+
+void SortedSet::Builder::add(std::string_view member, double score) {
+  RAFTKV_CHECK(!std::isnan(score), "a score is NaN");
+  if (small_.size() == kSmallMembersMax || member.size() > kSmallBytesMax) make_large();
+  if (!is_small()) return put(member, score);
+  small_.push_back(
+      {score, static_cast<uint32_t>(small_names_.size()), static_cast<uint32_t>(member.size())});
+  small_names_ += member;
+}
+
+void SortedSet::Builder::put(std::string_view member, double score) {
+  members_.add({member, PackedNumber(score).view()});
+  if (!is_small()) order_.add({order_key(rank_key(score), member)});
+}
+
+void SortedSet::Builder::make_large() {
+  if (!is_small()) return;
+  members_.set_form(kByMember);
+  flush_small();
+}
+
+void SortedSet::Builder::flush_small() {
+  const auto name = [this](const SmallMember& member) {
+    return std::string_view(small_names_).substr(member.begin, member.size);
+  };
+  const auto before = [&](const SmallMember& a, const SmallMember& b) {
+    return a.score != b.score ? a.score < b.score : name(a) < name(b);
+  };
+  if (is_small() && !std::ranges::is_sorted(small_, before)) std::ranges::sort(small_, before);
+  for (const SmallMember& member : small_) put(name(member), member.score);
+  small_.clear();
+}
+
+bool SortedSet::Builder::finish(Trees& trees) {
+  flush_small();
+  return members_.finish(trees[0]) && order_.finish(trees[1]);
 }
 
 }  // namespace raftkv::data

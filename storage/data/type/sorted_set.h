@@ -9,8 +9,10 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "storage/data/btree/packed_number.h"
+#include "storage/data/btree/tree_builder.h"
 #include "storage/data/container.h"
 #include "storage/data/type/score.h"
 
@@ -22,6 +24,7 @@ class SortedSet {
   // Redis's defaults for zset-max-listpack-entries and zset-max-listpack-value.
   static constexpr uint64_t kSmallMembersMax = 128;
   static constexpr size_t kSmallBytesMax = 64;
+  class Builder;
   class Editor;
 
   // A position among the members, ordered by score and name. Valid until the set changes.
@@ -87,6 +90,33 @@ class SortedSet::Editor : public SortedSet {
   BTree& members_;
   BTree& order_;
   LazyFreeQueue& lazy_free_;
+};
+
+class SortedSet::Builder {
+ public:
+  Builder();
+
+  // `score` must not be NaN.
+  void add(std::string_view member, double score);
+  void make_large();
+  // False if a member was added twice.
+  [[nodiscard]] bool finish(Trees& trees);
+
+ private:
+  struct SmallMember {
+    double score;
+    uint32_t begin;  // in small_names_
+    uint32_t size;
+  };
+
+  bool is_small() const { return members_.form().order == Order::kInserted; }
+  void flush_small();
+  void put(std::string_view member, double score);
+
+  std::vector<SmallMember> small_;  // the members of a small set, which are yet to be sorted
+  std::string small_names_;
+  TreeBuilder members_;
+  TreeBuilder order_;
 };
 
 }  // namespace raftkv::data

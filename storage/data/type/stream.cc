@@ -69,14 +69,6 @@ int64_t Stream::Extent::entries_added_at(StreamId id) const {
 
 // --- writing -----------------------------------------------------------------------------------
 
-NewEntry::NewEntry(const Stream& stream, std::string_view names) : names_(stream.names()) {
-  if (stream.size() != 0) return;
-  std::string_view rest = names;
-  size_t kept = 0;
-  while (!rest.empty() && fits(kept, take_text(rest))) kept = names.size() - rest.size();
-  names_ = names.substr(0, kept);
-}
-
 bool NewEntry::fits(size_t names, std::string_view next) {
   return names + next.size() <= Stream::kNamesBytesMax;
 }
@@ -159,6 +151,37 @@ void Stream::Editor::forget_names_if_empty() {
   if (size() != 0) return;
   if (const Cursor names = metadata_tree_.find(record_key(StreamRecord::kNames)))
     metadata_tree_.erase(names);
+}
+
+// --- loading -----------------------------------------------------------------------------------
+
+Stream::Builder::Builder() : entries_(kStreamForm) {}
+
+NewEntry Stream::Builder::new_entry(std::string_view names) {
+  if (size() == 0) {
+    std::string_view rest = names;
+    size_t kept = 0;
+    while (!rest.empty() && NewEntry::fits(kept, take_text(rest)))
+      kept = names.size() - rest.size();
+    names_ = names.substr(0, kept);
+  }
+  return NewEntry(names_);
+}
+
+bool Stream::Builder::add(StreamId id, const NewEntry& entry) {
+  if (size() != 0 && id <= last_id_) return false;
+  last_id_ = id;
+  entries_.add({id_key(id), entry.packed()});
+  return true;
+}
+
+Trees Stream::Builder::finish() {
+  Trees trees;
+  LazyFreeQueue lazy_free;
+  const Editor creates_empty_stream(trees, lazy_free);
+  RAFTKV_CHECK(entries_.finish(trees[0]), "a stream has two entries with the same ID");
+  if (size() != 0) trees[1].put({record_key(StreamRecord::kNames), names_});
+  return trees;
 }
 
 }  // namespace raftkv::data

@@ -12,6 +12,7 @@
 #include <string>
 #include <string_view>
 
+#include "storage/data/btree/tree_builder.h"
 #include "storage/data/container.h"
 #include "storage/data/primitives/stream_id.h"
 #include "storage/data/type/stream_groups.h"
@@ -30,6 +31,7 @@ class Stream {
   // Replies, DUMP and snapshots repeat these names, so a high limit would let a small stream
   // produce gigabytes.
   static constexpr size_t kNamesBytesMax = 256;
+  class Builder;
   class Editor;
 
   struct Head {
@@ -117,15 +119,15 @@ class NewEntry {
  public:
   explicit NewEntry(const Stream& stream)
       : names_(stream.names()), defines_shared_names_(stream.size() == 0) {}
-  // If the stream is empty, `names` become its shared field names, instead of the entry's own.
-  NewEntry(const Stream& stream, std::string_view names);
 
   void add(const Stream::Field& field);
   // Like add(), for a field whose name is the next of the names that are stored once.
   void add_value(std::string_view value);
 
  private:
+  friend class Stream::Builder;
   friend class Stream::Editor;
+  explicit NewEntry(std::string_view shared_names) : names_(shared_names) {}
   std::string packed() const;
   std::string_view names() const { return defines_shared_names_ ? new_shared_names_ : names_; }
   static bool fits(size_t names, std::string_view next);
@@ -159,6 +161,26 @@ class Stream::Editor : public Stream {
   BTree& entries_;
   BTree& metadata_tree_;
   LazyFreeQueue& lazy_free_;
+};
+
+// Builds the entries of a stream. An Editor then adds the head and the groups.
+class Stream::Builder {
+ public:
+  Builder();
+
+  uint64_t size() const { return entries_.size(); }
+  std::string_view names() const { return names_; }
+  // Begins the next entry. If it is the first one, `names` become the stream's shared field names,
+  // as far as they fit.
+  NewEntry new_entry(std::string_view names);
+  // False if `id` does not exceed all IDs so far.
+  [[nodiscard]] bool add(StreamId id, const NewEntry& entry);
+  Trees finish();
+
+ private:
+  TreeBuilder entries_;
+  std::string names_;
+  StreamId last_id_;
 };
 
 }  // namespace raftkv::data

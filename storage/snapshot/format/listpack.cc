@@ -32,7 +32,15 @@ constexpr bool fits(int64_t value) {
   return value >= -(int64_t{1} << (kBits - 1)) && value < int64_t{1} << (kBits - 1);
 }
 
-void append_integer(std::string& out, int64_t value) {
+// Whether a hexadecimal ID begins with digits is unpredictable, which makes parsing it slow. But
+// its last eight bytes are hardly ever all in the range of the digits.
+bool may_be_integer(std::string_view text) {
+  if (text.size() <= sizeof(uint64_t)) return !text.empty() && text.front() <= '9';
+  const auto last = load_fixed<uint64_t>(text.data() + text.size() - sizeof(uint64_t));
+  return (last & 0xf0f0'f0f0'f0f0'f0f0) == 0x3030'3030'3030'3030;
+}
+
+void append_integer_element(std::string& out, int64_t value) {
   const auto bits = static_cast<uint64_t>(value);
   const auto with_form = [&](uint8_t form, size_t bytes) {
     out.push_back(static_cast<char>(form));
@@ -80,6 +88,7 @@ size_t backward_length_bytes(size_t size) {
 // Appends an element's trailing length ("backlen"): seven bits a byte, the highest first. All but
 // the first byte have the high bit set.
 void append_backward_length(std::string& out, size_t size) {
+  if (backward_length_bytes(size) == 1) return out.push_back(static_cast<char>(size));
   for (size_t i = backward_length_bytes(size); i-- > 0;) {
     const bool first = i + 1 == backward_length_bytes(size);
     out.push_back(static_cast<char>((size >> (7 * i) & 0x7f) | (first ? 0 : 0x80)));
@@ -89,20 +98,20 @@ void append_backward_length(std::string& out, size_t size) {
 // --- reading -----------------------------------------------------------------------------------
 
 struct Element {
-  size_t size = 0;  // without the trailing length ("backlen")
-  std::optional<int64_t> integer;
+  size_t size = 0;  // without the trailing length ("backlen"); 0 if the element is damaged
+  bool is_integer = false;
+  int64_t integer = 0;
   std::string_view text;
 };
 
-// Nothing if the bytes are not an integer element.
-std::optional<Element> integer_element(std::string_view bytes, size_t size) {
-  if (bytes.size() <= size) return std::nullopt;
-  return Element{1 + size, load_signed(bytes.substr(1, size)), {}};
+Element integer_element(std::string_view bytes, size_t size) {
+  if (bytes.size() <= size) return {};
+  return Element{1 + size, true, load_signed(bytes.substr(1, size)), {}};
 }
 
-std::optional<Element> string_element(std::string_view bytes, size_t header, size_t length) {
-  if (bytes.size() < header || bytes.size() - header < length) return std::nullopt;
-  return Element{header + length, std::nullopt, bytes.substr(header, length)};
+Element string_element(std::string_view bytes, size_t header, size_t length) {
+  if (bytes.size() < header || bytes.size() - header < length) return {};
+  return Element{header + length, false, 0, bytes.substr(header, length)};
 }
 
 // Returns `size`, that of the first element in `bytes`, plus its trailing length. Accepts both
@@ -113,21 +122,21 @@ size_t size_with_length(std::string_view bytes, size_t size) {
   return size + length_bytes - (at_limit && size < bytes.size() && bytes[size] != 0 ? 1 : 0);
 }
 
-std::optional<Element> first_element(std::string_view bytes) {
+Element first_element(std::string_view bytes) {
   const auto first = static_cast<uint8_t>(bytes.front());
   const auto second = static_cast<uint8_t>(bytes.size() > 1 ? bytes[1] : 0);
-  if (first < 0x80) return Element{1, first, {}};
+  if (first < 0x80) return Element{1, true, first, {}};
   if ((first & 0xc0) == kString6) return string_element(bytes, 1, first & 0x3f);
   if ((first & 0xe0) == kInteger13) {
     const int value = (first & 0x1f) << 8 | second;
-    return Element{2, value < 1 << 12 ? value : value - (1 << 13), {}};
+    return Element{2, true, value < 1 << 12 ? value : value - (1 << 13), {}};
   }
   if ((first & 0xf0) == kString12) {
     return string_element(bytes, 2, static_cast<size_t>(first & 0x0f) << 8 | second);
   }
   switch (first) {
     case kString32: {
-      if (bytes.size() < 1 + sizeof(uint32_t)) return std::nullopt;
+      if (bytes.size() < 1 + sizeof(uint32_t)) return {};
       const auto length = load_fixed<uint32_t>(bytes.data() + 1);
       return string_element(bytes, 1 + sizeof(length), length);
     }
@@ -140,21 +149,31 @@ std::optional<Element> first_element(std::string_view bytes) {
     case kInteger64:
       return integer_element(bytes, 8);
     default:
-      return std::nullopt;
+      return {};
   }
 }
 
 }  // namespace
 
-ListpackWriter::ListpackWriter() : bytes_(kListpackHeaderBytes, '\0') {}
+ListpackWriter::ListpackWriter() {
+  constexpr size_t kTypicalBytes = 1000;  // avoids most reallocations
+  bytes_.reserve(kTypicalBytes);
+  bytes_.resize(kListpackHeaderBytes);
+}
 
-void ListpackWriter::append(std::string_view text) {
-  const size_t begin = bytes_.size();
-  if (const auto integer = data::canonical_integer(text)) {
-    append_integer(bytes_, *integer);
-  } else {
-    append_string(bytes_, text);
+[[gnu::flatten]] void ListpackWriter::append(std::string_view text) {
+  if (may_be_integer(text)) {
+    if (const auto integer = data::canonical_integer(text)) return append_integer(*integer);
   }
+  const size_t begin = bytes_.size();
+  append_string(bytes_, text);
+  append_backward_length(bytes_, bytes_.size() - begin);
+  ++count_;
+}
+
+void ListpackWriter::append_integer(int64_t value) {
+  const size_t begin = bytes_.size();
+  append_integer_element(bytes_, value);
   append_backward_length(bytes_, bytes_.size() - begin);
   ++count_;
 }
@@ -184,23 +203,35 @@ ListpackReader::ListpackReader(std::string_view bytes) {
   if (!damaged_) rest_ = bytes.substr(kListpackHeaderBytes, size - kListpackHeaderBytes - 1);
 }
 
-bool ListpackReader::next(std::string_view& element) {
-  if (rest_.empty()) return false;
-  const std::optional<Element> found = first_element(rest_);
-  const size_t all = found ? size_with_length(rest_, found->size) : 0;
-  if (!found || all > rest_.size()) {
+bool ListpackReader::consume(size_t size) {
+  const size_t all = size_with_length(rest_, size);
+  if (size == 0 || all > rest_.size()) {
     damaged_ = true;
     rest_ = {};
     return false;
   }
-  element = found->text;
-  if (found->integer) {
-    const char* end = std::to_chars(digits_, std::end(digits_), *found->integer).ptr;
-    element = {digits_, static_cast<size_t>(end - digits_)};
-  }
   rest_.remove_prefix(all);
   ++count_;
   return true;
+}
+
+[[gnu::flatten]] bool ListpackReader::next(std::string_view& element) {
+  if (rest_.empty()) return false;
+  const Element found = first_element(rest_);
+  if (!consume(found.size)) return false;
+  element = found.text;
+  if (found.is_integer) {
+    const char* end = std::to_chars(digits_, std::end(digits_), found.integer).ptr;
+    element = {digits_, static_cast<size_t>(end - digits_)};
+  }
+  return true;
+}
+
+std::optional<int64_t> ListpackReader::next_integer() {
+  if (rest_.empty()) return std::nullopt;
+  const Element found = first_element(rest_);
+  if (!consume(found.size)) return std::nullopt;
+  return found.is_integer ? found.integer : data::canonical_integer(found.text);
 }
 
 bool ListpackReader::ended_intact() const {

@@ -10,6 +10,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -27,6 +28,7 @@ class ListpackWriter {
   ListpackWriter();
   // A text that is written like an integer is stored as one.
   void append(std::string_view text);
+  void append_integer(int64_t value);
   size_t count() const { return count_; }
   size_t size() const { return bytes_.size() + 1; }  // of the listpack if finish() was called now
   // Returns the listpack. To be called once, and only if less than 4 GiB were appended.
@@ -48,10 +50,15 @@ class ListpackReader {
   // Integers are returned as text. `element` is valid until the next call. False at the end, and if
   // the bytes are not a listpack.
   [[nodiscard]] bool next(std::string_view& element);
+  // Like next(), but also fails if the element is not an integer.
+  std::optional<int64_t> next_integer();
   // True if next() has reached the end without finding damage.
   bool ended_intact() const;
 
  private:
+  // Moves past an element of `size` bytes and its trailing length. 0: the element is damaged.
+  bool consume(size_t size);
+
   std::string_view rest_;
   bool damaged_ = false;
   size_t count_in_header_ = 0;

@@ -172,6 +172,7 @@ bool RdbInput::fits(uint64_t length, uint64_t at, const char* what) {
     return fail(at, fmt::format("{} is {} bytes long, which exceeds the string limit of {} bytes",
                                 what, length, string_bytes_max_));
   }
+  if (length <= end_ - begin_) return true;
   const auto left = remaining();
   if (left && length > *left) {
     return fail(

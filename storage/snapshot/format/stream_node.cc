@@ -1,12 +1,9 @@
 #include "storage/snapshot/format/stream_node.h"
 
 #include <algorithm>
-#include <charconv>
-#include <iterator>
 #include <optional>
 #include <utility>
 
-#include "storage/data/entry.h"
 #include "storage/data/type/packing.h"
 
 namespace raftkv::storage {
@@ -63,9 +60,7 @@ StreamNodeWriter::StreamNodeWriter(StreamId id, std::string_view names)
 }
 
 void StreamNodeWriter::append(uint64_t number) {
-  data::IntBuffer digits;
-  const char* end = std::to_chars(digits, std::end(digits), static_cast<int64_t>(number)).ptr;
-  elements_.append({digits, static_cast<size_t>(end - digits)});
+  elements_.append_integer(static_cast<int64_t>(number));
 }
 
 bool StreamNodeWriter::is_full_for(const Stream::Iterator& entry) const {
@@ -108,9 +103,7 @@ StreamNodeReader::StreamNodeReader(StreamId id, std::string_view listpack)
     : id_(id), bytes_(listpack.size()), elements_(listpack) {}
 
 bool StreamNodeReader::number(uint64_t& value) {
-  std::string_view text;
-  if (!elements_.next(text)) return false;
-  const std::optional<int64_t> integer = data::canonical_integer(text);
+  const std::optional<int64_t> integer = elements_.next_integer();
   value = static_cast<uint64_t>(integer.value_or(0));
   return integer.has_value();
 }
@@ -135,7 +128,7 @@ bool StreamNodeReader::read_head() {
   return number(end) && end == 0 && entries_ <= bytes_ / kEntryBytesMin;
 }
 
-bool StreamNodeReader::read_entries(Stream::Editor& stream) {
+bool StreamNodeReader::read_entries(Stream::Builder& stream) {
   const uint64_t before = stream.size();
   shared_name_count_ = before == 0 ? 0 : count_equal_leading_names(stream.names(), names_);
   while (!elements_.ended_intact()) {
@@ -144,27 +137,26 @@ bool StreamNodeReader::read_entries(Stream::Editor& stream) {
   return stream.size() - before == entries_;
 }
 
-bool StreamNodeReader::read_entry(Stream::Editor& stream) {
+bool StreamNodeReader::read_entry(Stream::Builder& stream) {
   uint64_t flags = 0;
   StreamId id;
   if (!number(flags) || !number(id.ms) || !number(id.seq)) return false;
   const bool same_names = (flags & kSameNames) != 0;
   uint64_t fields = name_count_;
   if (!same_names && !number(fields)) return false;
-  // Not constructed for deleted entries: while the stream is empty, the constructor takes time
+  // Not constructed for deleted entries: while the stream is empty, new_entry() takes time
   // linear in the node's field names.
   std::optional<data::NewEntry> entry;
   if ((flags & kDeleted) != 0) {
     if (!skip(same_names ? fields : 2 * fields)) return false;
-  } else if (!read_fields(same_names, fields, entry.emplace(stream, names_))) {
+  } else if (!read_fields(same_names, fields, entry.emplace(stream.new_entry(names_)))) {
     return false;
   }
   uint64_t elements = 0;
   if (!number(elements) || elements != elements_of_entry(same_names, fields)) return false;
   if (!entry) return true;
   id = {id_.ms + id.ms, id_.seq + id.seq};
-  if (stream.size() != 0 && stream.at(stream.size() - 1).id() >= id) return false;
-  stream.add(id, *entry);
+  if (!stream.add(id, *entry)) return false;
   if (stream.size() == 1) shared_name_count_ = count_equal_leading_names(stream.names(), names_);
   return true;
 }

@@ -43,12 +43,12 @@ class StreamNodeReader {
   // Reads what is before the entries. False if it is damaged; then no other method may be called.
   [[nodiscard]] bool read_head();
   // Adds the entries to the stream. False if they are damaged, or not in the order of their IDs.
-  [[nodiscard]] bool read_entries(data::Stream::Editor& stream);
+  [[nodiscard]] bool read_entries(data::Stream::Builder& stream);
 
  private:
   bool number(uint64_t& value);
   bool skip(uint64_t elements);
-  bool read_entry(data::Stream::Editor& stream);
+  bool read_entry(data::Stream::Builder& stream);
   bool read_fields(bool same_names, uint64_t fields, data::NewEntry& entry);
 
   data::StreamId id_;

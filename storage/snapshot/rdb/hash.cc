@@ -75,8 +75,9 @@ void encode_hash(const data::ValueRef& value, RdbEncoder& out) {
   if (!hash.is_small()) return encode_hash_fields(hash, out);
   ListpackWriter packed;
   for (data::Cursor at = hash.first(); at; at.next()) {
-    packed.append(at.key());
-    packed.append(at.value());
+    const data::Record field = at.record();
+    packed.append(field.key);
+    packed.append(field.value);
   }
   out.string(packed.finish());
 }
@@ -94,11 +95,10 @@ data::TimeMs field_expiry(const ValueInput& input, uint64_t unix_ms) {
   return std::max<data::TimeMs>(input.time(unix_ms), 0);
 }
 
-// Adds a decoded field with its TTL, even if it has expired. False if the field is a duplicate.
-bool add_field(ValueInput& input, const DecodedField& field, Hash::Editor& hash) {
-  if (!hash.set(field.name, field.value)) return false;
-  if (field.expiry_unix_ms) hash.set_expiry(field.name, field_expiry(input, *field.expiry_unix_ms));
-  return true;
+// Adds a decoded field with its TTL, even if it has expired.
+void add_field(ValueInput& input, const DecodedField& field, Hash::Builder& hash) {
+  hash.add(field.name, field.value,
+           field.expiry_unix_ms ? field_expiry(input, *field.expiry_unix_ms) : data::kNoExpiry);
 }
 
 // Reads one field of an unpacked hash. `field.value` is valid until the next use of the input or of
@@ -125,7 +125,7 @@ bool read_field(ValueInput& input, uint64_t earliest_ms, DecodedField& field, st
   return true;
 }
 
-bool decode_fields(ValueInput& input, uint64_t earliest_ms, Hash::Editor& hash) {
+bool decode_fields(ValueInput& input, uint64_t earliest_ms, Hash::Builder& hash) {
   uint64_t left = 0;
   DecodedField field;
   std::string memory;
@@ -133,36 +133,38 @@ bool decode_fields(ValueInput& input, uint64_t earliest_ms, Hash::Editor& hash) 
   if (input.exact) hash.make_large();
   for (; left != 0; --left) {
     if (!read_field(input, earliest_ms, field, memory)) return false;
-    if (!add_field(input, field, hash)) return input.refuse("duplicate hash field");
+    add_field(input, field, hash);
   }
   return true;
 }
 
 // The elements are the name, the value and perhaps the expiry time (0: none) of each field.
-bool decode_packed(ValueInput& input, Hash::Editor& hash) {
+bool decode_packed(ValueInput& input, Hash::Builder& hash) {
   std::string memory;
   std::string_view packed;
   if (!input.bytes.string(packed, memory, "a packed hash")) return false;
   const size_t elements_of_field =
       input.code == kListpackWithTtls || input.code == kListpackWithAbsoluteTtls ? 3 : 2;
-  size_t elements = 0;
+  size_t place = 0;
   DecodedField field;
   std::string value;
   const auto visit = [&](std::string_view text) {
-    const size_t place = elements++ % elements_of_field;
     if (place == 0) field.name.assign(text);
-    if (place == 1) field.value = value.assign(text);
+    if (place == 1) field.value = elements_of_field == 2 ? text : value.assign(text);
     if (place == 2) {
       uint64_t time = 0;
       if (!parse_number(text, time)) return false;
       field.expiry_unix_ms = time == 0 ? std::nullopt : std::optional(time);
     }
-    return place + 1 != elements_of_field || add_field(input, field, hash);
+    if (++place != elements_of_field) return true;
+    add_field(input, field, hash);
+    place = 0;
+    return true;
   };
   const bool whole = input.code == kZipmap        ? read_zipmap(packed, visit)
                      : input.code == kHashZiplist ? read_ziplist(packed, visit)
                                                   : read_listpack(packed, visit);
-  return (whole && elements % elements_of_field == 0) || input.refuse("invalid packed hash");
+  return (whole && place == 0) || input.refuse("invalid packed hash");
 }
 
 using Strings = std::vector<std::string>;
@@ -202,7 +204,7 @@ bool read_own_template(ValueInput& input, Strings& names) {
   return input.refuse("unknown hash template encoding");
 }
 
-bool decode_with_template(ValueInput& input, Hash::Editor& hash) {
+bool decode_with_template(ValueInput& input, Hash::Builder& hash) {
   const bool has_own = input.code == kTemplateAndListpack || input.code == kTemplateAndValues;
   const bool packed = input.code == kTemplateAndListpack || input.code == kTemplateIdInListpack;
   Strings own_names;
@@ -223,13 +225,11 @@ bool decode_with_template(ValueInput& input, Hash::Editor& hash) {
   const Strings& names = has_own ? own_names : input.templates->at(id);
   if (!packed && !read_strings(input.bytes, names.size(), values)) return false;
   if (values.size() != names.size()) return input.refuse("hash does not match its template");
-  for (size_t i = 0; i < names.size(); ++i) {
-    if (!hash.set(names[i], values[i])) return input.refuse("duplicate hash field");
-  }
+  for (size_t i = 0; i < names.size(); ++i) hash.add(names[i], values[i]);
   return true;
 }
 
-bool decode_content(ValueInput& input, Hash::Editor& hash) {
+bool decode_content(ValueInput& input, Hash::Builder& hash) {
   uint64_t earliest_ms = 0;
   if ((input.code == kTypeHashWithTtls || input.code == kListpackWithTtls) &&
       !input.bytes.integer(earliest_ms, 8, "a field TTL")) {
@@ -253,10 +253,12 @@ bool decode_content(ValueInput& input, Hash::Editor& hash) {
 }
 
 bool decode_hash(ValueInput& input, data::ValueRef& value) {
+  Hash::Builder builder;
   data::Trees trees;
+  if (!decode_content(input, builder)) return false;
+  if (!builder.finish(trees)) return input.refuse("duplicate hash field");
   data::LazyFreeQueue lazy_free;
   Hash::Editor hash(trees, lazy_free);
-  if (!decode_content(input, hash)) return false;
   std::string field;
   for (uint64_t unix_ms = 0; next_member_ttl(input, field, unix_ms);) {
     if (hash.find(field)) hash.set_expiry(field, field_expiry(input, unix_ms));

@@ -10,7 +10,6 @@ namespace raftkv::storage {
 namespace {
 
 using data::List;
-using data::ListEnd;
 
 constexpr uint8_t kTypeListPlain = 1;
 constexpr uint8_t kListZiplist = 10;
@@ -64,7 +63,7 @@ void encode_list(const data::ValueRef& value, RdbEncoder& out) {
   });
 }
 
-bool decode_part(ValueInput& input, List::Editor& list) {
+bool decode_part(ValueInput& input, List::Builder& list) {
   uint64_t form = kPacked;
   if (input.code == kTypeListQuicklist2 && !input.bytes.length(form, "a list node encoding"))
     return false;
@@ -73,7 +72,7 @@ bool decode_part(ValueInput& input, List::Editor& list) {
   std::string_view part;
   if (!input.bytes.string(part, memory, "a list node")) return false;
   const auto visit = [&](std::string_view element) {
-    list.push(ListEnd::kTail, element);
+    list.add(element);
     return true;
   };
   if (form == kPlain || input.code == kTypeListPlain) return visit(part);
@@ -83,16 +82,14 @@ bool decode_part(ValueInput& input, List::Editor& list) {
 }
 
 bool decode_list(ValueInput& input, data::ValueRef& value) {
-  data::Trees trees;
-  data::LazyFreeQueue lazy_free;
-  List::Editor list(trees, lazy_free);
+  List::Builder list;
   uint64_t parts = 1;
   if (input.code != kListZiplist && !input.bytes.length(parts, "the list length")) return false;
   for (; parts != 0; --parts) {
     if (!decode_part(input, list)) return false;
   }
   if (list.size() == 0) return input.accept_empty("list has no elements");
-  value = data::ValueRef(data::Type::kList, std::move(trees));
+  value = data::ValueRef(data::Type::kList, list.finish());
   return true;
 }
 

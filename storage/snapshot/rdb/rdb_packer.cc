@@ -13,6 +13,9 @@ namespace {
 
 // LZF must save at least this many bytes, because a compressed string has a longer header.
 constexpr size_t kLongerHeaderBytes = 4;
+// Compression counts as a success if it saves a fifth. It takes most of the time of a snapshot, and
+// a quarter of the time of a load, which a smaller saving does not justify.
+constexpr size_t kSavingDivisor = 5;
 // A compression buffer larger than this is freed after each block, so that one huge value does not
 // keep it large for the rest of the file.
 constexpr size_t kBufferKept = size_t{1} << 20;
@@ -118,7 +121,7 @@ std::string_view RdbPacker::compressed(std::string_view text) {
   if (buffer_.size() < room) buffer_.resize(room);
   const unsigned length = lzf_compress(text.data(), static_cast<unsigned>(text.size()),
                                        buffer_.data(), static_cast<unsigned>(room));
-  history.tried(length != 0);
+  history.tried(length != 0 && length <= text.size() - text.size() / kSavingDivisor);
   return {buffer_.data(), length};
 }
 

@@ -4,8 +4,8 @@
 // Trying costs as much whether it helps or not. LZF's table of half a MiB is never in the cache
 // when a short string begins, and pushes out what other threads have there. A snapshot of random
 // values spent a third of its processor time on useless tries, and the walk over the dataset took
-// nearly twice as long. So if strings of some length hardly ever become shorter, only a few of them
-// are tried.
+// nearly twice as long. So if strings of some length hardly ever become much shorter, only a few of
+// them are tried.
 #pragma once
 
 #include <algorithm>

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "base/parse_number.h"
@@ -278,15 +279,20 @@ bool RdbReader::skip_padding() {
   return input_.at_end();
 }
 
+void reserve_keys(const RdbReader& reader, data::Databases& databases, uint64_t& bytes_left) {
+  constexpr uint64_t kEmptyTableBytesPerKey = 11;
+  data::Keyspace& keyspace = databases.at(reader.database());
+  if (keyspace.size() != 0) return;
+  const uint64_t keys = std::min(reader.keys_announced(), bytes_left / kEmptyTableBytesPerKey);
+  keyspace.reserve(keys);
+  bytes_left -= keys * kEmptyTableBytesPerKey;
+}
+
 bool store_key(const RdbReader& reader, data::Databases& databases) {
   data::Keyspace& keyspace = databases.at(reader.database());
-  const size_t before = keyspace.size();
-  if (reader.type() == data::Type::kString) {
-    keyspace.set_string(reader.key(), reader.value(), reader.expiry_ms());
-  } else {
-    keyspace.set_value(reader.key(), reader.container(), reader.expiry_ms());
-  }
-  return keyspace.size() != before;
+  return reader.type() == data::Type::kString
+             ? keyspace.load_string(reader.key(), reader.value(), reader.expiry_ms())
+             : keyspace.load_container(reader.key(), reader.container(), reader.expiry_ms());
 }
 
 }  // namespace raftkv::storage

@@ -112,7 +112,11 @@ class RdbReader {
   uint64_t keys_with_expiry_announced_ = 0;
 };
 
-// Stores the key that was read in its database. False if the database has that key already.
+// After Item::kResize, makes room for the announced keys, if their database is empty. The number
+// may be damaged or forged, so the table takes at most `bytes_left`, which is reduced accordingly.
+void reserve_keys(const RdbReader& reader, data::Databases& databases, uint64_t& bytes_left);
+// Stores the key that was read in its database. False if the database has that key already. After
+// the last key, call Databases::finish_load_slice() until it returns false.
 [[nodiscard]] bool store_key(const RdbReader& reader, data::Databases& databases);
 
 }  // namespace raftkv::storage

@@ -68,7 +68,7 @@ void encode_set(const data::ValueRef& value, RdbEncoder& out) {
   }
 }
 
-bool decode_members(ValueInput& input, Set::Editor& set) {
+bool decode_members(ValueInput& input, Set::Builder& set) {
   uint64_t members = 0;
   std::string memory;
   std::string_view member;
@@ -81,7 +81,7 @@ bool decode_members(ValueInput& input, Set::Editor& set) {
   }
   for (; members != 0; --members) {
     if (!input.bytes.string(member, memory, "a member")) return false;
-    if (!set.add(member)) return input.refuse("duplicate set member");
+    set.add(member);
     std::optional<uint64_t> expiry;
     if (input.code == kSetOfDragonfly && !read_dragonfly_ttl(input, expiry)) return false;
     if (expiry) input.unsupported = kWithMemberTtls;
@@ -103,12 +103,15 @@ bool read_integers(std::string_view packed, const PackedVisitor& visit) {
   return true;
 }
 
-bool decode_packed(ValueInput& input, Set::Editor& set) {
+bool decode_packed(ValueInput& input, Set::Builder& set) {
   std::string memory;
   std::string_view packed;
   if (!input.bytes.string(packed, memory, "a packed set")) return false;
   if (input.code == kSetListpack) set.convert_to(Set::Encoding::kListpack);
-  const auto visit = [&](std::string_view member) { return set.add(member); };
+  const auto visit = [&](std::string_view member) {
+    set.add(member);
+    return true;
+  };
   const bool whole =
       input.code == kTypeSetIntset ? read_integers(packed, visit) : read_listpack(packed, visit);
   return whole || input.refuse("invalid packed set");
@@ -116,11 +119,11 @@ bool decode_packed(ValueInput& input, Set::Editor& set) {
 
 bool decode_set(ValueInput& input, data::ValueRef& value) {
   data::Trees trees;
-  data::LazyFreeQueue lazy_free;
-  Set::Editor set(trees, lazy_free);
+  Set::Builder set;
   const bool packed = input.code == kTypeSetIntset || input.code == kSetListpack;
   if (!(packed ? decode_packed(input, set) : decode_members(input, set))) return false;
-  if (set.size() == 0) return input.accept_empty("set has no members");
+  if (!set.finish(trees)) return input.refuse("duplicate set member");
+  if (Set(trees).size() == 0) return input.accept_empty("set has no members");
   value = data::ValueRef(data::Type::kSet, std::move(trees));
   return true;
 }

@@ -28,10 +28,9 @@ uint8_t sorted_set_code(const data::ValueRef& value) {
 
 // Redis packs a whole number up to 2^62 as an integer, also if its text has an exponent.
 void append_score(double score, ListpackWriter& packed) {
-  constexpr double kExponentFrom = 1e17;
   constexpr double kIntegerMax = 0x1p62;
-  if (std::abs(score) >= kExponentFrom && std::abs(score) <= kIntegerMax) {
-    return packed.append(std::to_string(static_cast<int64_t>(score)));
+  if (std::abs(score) <= kIntegerMax && score == std::trunc(score)) {
+    return packed.append_integer(static_cast<int64_t>(score));
   }
   data::ScoreBuffer text;
   packed.append(data::score_text(score, text));
@@ -91,7 +90,7 @@ bool read_score(ValueInput& input, double& score) {
   return !std::isnan(score) || input.refuse("score is not a number");
 }
 
-bool decode_members(ValueInput& input, SortedSet::Editor& set) {
+bool decode_members(ValueInput& input, SortedSet::Builder& set) {
   uint64_t members = 0;
   std::string memory;
   std::string member;
@@ -103,13 +102,12 @@ bool decode_members(ValueInput& input, SortedSet::Editor& set) {
     if (!input.bytes.string(text, memory, "a member")) return false;
     member = text;
     if (!read_score(input, score)) return false;
-    if (set.score(member)) return input.refuse("duplicate sorted set member");
-    set.set(member, score);
+    set.add(member, score);
   }
   return true;
 }
 
-bool decode_packed(ValueInput& input, SortedSet::Editor& set) {
+bool decode_packed(ValueInput& input, SortedSet::Builder& set) {
   std::string memory;
   std::string_view packed;
   if (!input.bytes.string(packed, memory, "a packed sorted set")) return false;
@@ -122,8 +120,8 @@ bool decode_packed(ValueInput& input, SortedSet::Editor& set) {
       return true;
     }
     const auto score = data::parse_score(text);
-    if (!score || set.score(member)) return false;
-    set.set(member, *score);
+    if (!score) return false;
+    set.add(member, *score);
     return true;
   };
   const bool whole =
@@ -133,11 +131,11 @@ bool decode_packed(ValueInput& input, SortedSet::Editor& set) {
 
 bool decode_sorted_set(ValueInput& input, data::ValueRef& value) {
   data::Trees trees;
-  data::LazyFreeQueue lazy_free;
-  SortedSet::Editor set(trees, lazy_free);
+  SortedSet::Builder set;
   const bool packed = input.code == kSortedSetZiplist || input.code == kSortedSetListpack;
   if (!(packed ? decode_packed(input, set) : decode_members(input, set))) return false;
-  if (set.size() == 0) return input.accept_empty("sorted set has no members");
+  if (!set.finish(trees)) return input.refuse("duplicate sorted set member");
+  if (SortedSet(trees).size() == 0) return input.accept_empty("sorted set has no members");
   value = data::ValueRef(SortedSet::kType, std::move(trees));
   return true;
 }

@@ -215,7 +215,7 @@ bool read_lengths(RdbInput& in, StreamId& id) {
   return in.length(id.ms, "a stream ID") && in.length(id.seq, "a stream ID");
 }
 
-bool read_nodes(RdbInput& in, Stream::Editor& stream) {
+bool read_nodes(RdbInput& in, Stream::Builder& stream) {
   uint64_t nodes = 0;
   std::string memory;
   std::string_view listpack;
@@ -443,13 +443,12 @@ bool read_producers(ValueInput& input, StreamProducers::Editor producers) {
 }
 
 bool decode_stream(ValueInput& input, data::ValueRef& value) {
-  data::Trees trees;
+  Stream::Builder entries;
+  if (!read_nodes(input.bytes, entries)) return false;
+  data::Trees trees = entries.finish();
   data::LazyFreeQueue lazy_free;
   Stream::Editor stream(trees, lazy_free);
-  if (!read_nodes(input.bytes, stream) || !read_head(input, stream) ||
-      !read_groups(input, stream)) {
-    return false;
-  }
+  if (!read_head(input, stream) || !read_groups(input, stream)) return false;
   if (input.code >= kTypeStreamWithProducers && !read_producers(input, stream.producers()))
     return false;
   if (!read_active_times(input, stream.groups())) return false;

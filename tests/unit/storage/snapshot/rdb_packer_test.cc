@@ -70,6 +70,20 @@ TEST(RdbPacker, WhereNothingBecomesShorterOneInSixteenIsTried) {
   EXPECT_EQ(tried, 1);
 }
 
+TEST(RdbPacker, CompressionThatSavesLittleIsRarelyTried) {
+  std::mt19937_64 random(1);
+  const auto count_compressed = [&](size_t noise_bytes) {
+    Packed file;
+    std::string text(1000, 'a');
+    for (size_t i = 0; i < noise_bytes; ++i) text[i] = static_cast<char>(random());
+    int compressed = 0;
+    for (int i = 0; i < 1000; ++i) compressed += file.shorter(text) ? 1 : 0;
+    return compressed;
+  };
+  EXPECT_EQ(count_compressed(700), 1000);
+  EXPECT_LT(count_compressed(850), 200);
+}
+
 TEST(RdbPacker, CompressionResumesWhenDataBecomeCompressible) {
   Packed file;
   file.much_noise();

@@ -472,7 +472,7 @@ TEST(SnapshotLoad, CanBeCancelled) {
   SnapshotMemory store;
   Databases databases(1);
   Keyspace& keyspace = databases.at(0);
-  fill(keyspace, 20'000);
+  fill(keyspace, 1);  // a file of few keys may still be huge
   take_snapshot(databases, store, header(10, 2));
   storage::LoadProgress progress;
   progress.cancel = true;
