@@ -169,11 +169,11 @@ resp_line() {
 node_answers() { [[ "$(resp_line "$1" PING || true)" == "+PONG" ]]; }
 node_knows_leader() { [[ "$(resp_line "$1" "CLUSTER LEADER" || true)" == \*[1-9]* ]]; }
 
-# info_raft PORT: prints the lines of INFO raft; nothing if the node does not answer.
-info_raft() {
+# info_section PORT SECTION: prints the lines of that section of INFO; nothing if the node does not answer.
+info_section() {
   local line
   {
-    resp_ask "$1" "INFO raft" || return 0
+    resp_ask "$1" "INFO $2" || return 0
     while IFS= read -r -t 2 line <&3; do
       line="${line%$'\r'}"
       # The section's last line is empty.
@@ -185,7 +185,38 @@ info_raft() {
   return 0
 }
 # info_field PORT NAME: prints one field of INFO raft; nothing if the node does not answer.
-info_field() { info_raft "$1" | sed -n "s/^$2://p"; }
+info_field() { info_section "$1" raft | sed -n "s/^$2://p"; }
+
+# Has the node on this port loaded its data, and does it know a leader?
+node_serves() { node_answers "$1" && node_knows_leader "$1" && [[ "$(info_section "$1" persistence)" == *$'\nloading:0'* ]]; }
+
+# io_progress PID: prints how much the process has read and written, in units so large that heartbeats and polling
+# hardly count.
+io_progress() { awk '/^[rw]char:/ { print int($2 / 2 ^ 24) }' "/proc/$1/io" 2>/dev/null || true; }
+
+# node_progress PID PORT: prints something that changes while the node loads its data or catches up.
+node_progress() {
+  info_field "$2" raft_applied_index
+  # INFO has no counter for a snapshot that is being received.
+  info_section "$2" persistence | grep ^loading_loaded_bytes: || io_progress "$1"
+}
+
+# wait_until SECONDS CONDITION PROGRESS [ARGUMENT...]: waits until the command CONDITION succeeds. That may take any
+# time with enough data, so this fails only if the output of the command PROGRESS stays the same for SECONDS. Both
+# commands get the arguments.
+wait_until() {
+  local changed_at=$SECONDS checked_at=$SECONDS previous="" current
+  until "$2" "${@:4}"; do
+    if ((SECONDS > checked_at)); then
+      current="$("$3" "${@:4}")"
+      checked_at=$SECONDS
+      [[ "$current" == "$previous" ]] || changed_at=$checked_at
+      previous="$current"
+      ((checked_at - changed_at < $1)) || return 1
+    fi
+    sleep 0.05
+  done
+}
 
 # Is this process a raftkv-server that has not ended? Its main thread may be a zombie while another thread still holds
 # the ports and the lock on the data directory.
@@ -195,6 +226,8 @@ is_server() {
   local name="${stat[1]}" state="${stat[2]}" threads="${stat[19]}"
   [[ "$name" == "(raftkv-server)" && ("$state" != [ZX] || "$threads" -gt 1) ]]
 }
+
+has_exited() { ! is_server "$1"; }
 
 # server_of NODE_DIR: prints the pid of the raftkv-server that uses this node's data. Fails if there is none.
 # A server writes its pid into LOCK and keeps that file open. The pid alone is not enough: by now another
@@ -266,7 +299,7 @@ learn_members() {
   local dir="$1" port info index newest=-1 found=""
   shift
   for port in "$@"; do
-    info="$(info_raft "$port")"
+    info="$(info_section "$port" raft)"
     index="$(sed -n 's/^raft_membership_index://p' <<<"$info")"
     if ! grep -q '^raft_leader_id:[1-9]' <<<"$info" || ((index <= newest)); then continue; fi
     newest="$index"

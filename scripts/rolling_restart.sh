@@ -5,12 +5,12 @@
 #   scripts/rolling_restart.sh [--dir run] [--timeout 60] [-- server flags]
 #
 #   --dir DIR      the cluster's directory, as passed to scripts/start_cluster.sh
-#   --timeout S    seconds to wait for a node to exit, and again for it to start and catch up
+#   --timeout S    give up on a node that makes no progress for this many seconds while it exits, loads or catches up
 #   -- ...         flags appended to every server's current flags (if a flag is repeated, the last value wins)
 #
 # Each node is sent SIGTERM (a leader transfers leadership first) and restarted with the same flags. The script then waits
-# until the node has applied the entries that the leader had committed. If a node does not come back, the script stops
-# and leaves the other nodes running. Run it again to continue.
+# until all nodes have loaded their data and applied the entries that the leader had committed. If a node does not come
+# back, the script stops and leaves the other nodes running. Run it again to continue.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
@@ -73,33 +73,25 @@ leader_port() {
   return 1
 }
 
-# wait_until SECONDS COMMAND...
-wait_until() {
-  local deadline=$((SECONDS + $1))
-  shift
-  until "$@"; do
-    ((SECONDS < deadline)) || return 1
-    sleep 0.1
-  done
-}
-all_serve() {
-  local home
+# Do all nodes serve, and have they applied the entries up to $goal? Sets $goal to the leader's commit index if it is
+# empty, and $pending to the folders of the nodes that are not ready.
+all_caught_up() {
+  local home port
+  if [[ -z "$goal" ]] && port="$(leader_port)"; then goal="$(info_field "$port" raft_commit_index)"; fi
+  pending=()
   for home in "${homes[@]}"; do
-    node_answers "${port_of[$home]}" && node_knows_leader "${port_of[$home]}" || return 1
+    port="${port_of[$home]}"
+    [[ -n "$goal" && "$(info_field "$port" raft_applied_index)" -ge "$goal" ]] && node_serves "$port" || pending+=("$home")
   done
-  leader_port >/dev/null
+  ((${#pending[@]} == 0))
 }
-has_ended() { ! is_server "$1"; }
-# Has the node applied the entries that its leader had committed at the first call?
-caught_up() {
-  local leader applied
-  if [[ -z "${goal:-}" ]]; then
-    leader="$(leader_port)" || return 1
-    goal="$(info_field "$leader" raft_commit_index)"
-    [[ -n "$goal" ]] || return 1
-  fi
-  applied="$(info_field "$1" raft_applied_index)"
-  [[ -n "$applied" ]] && ((applied >= goal)) && node_knows_leader "$1"
+pending_progress() {
+  local home
+  for home in "${pending[@]}"; do node_progress "$(server_of "$home")" "${port_of[$home]}"; done
+}
+wait_for_all() {
+  goal=""
+  wait_until "$timeout_s" all_caught_up pending_progress
 }
 
 # For scripts/start_cluster.sh. Called when a node has come back, so that a wrong flag is not kept.
@@ -111,31 +103,30 @@ remember_flags() {
 }
 
 restart() {
-  local home="$1" name pid port goal=""
+  local home="$1" name pid port
   local -a command
   name="$(basename "$home")"
   port="${port_of[$home]}"
-  wait_until "$timeout_s" all_serve ||
-    die "not all nodes are serving clients, so it is not safe to stop $name; check raftkv-cli status"
   pid="$(server_of "$home")" || die "$name exited unexpectedly; see $home/server.log"
   mapfile -d '' -t command <"/proc/$pid/cmdline"
   # Start the binary at the same path: it may be a new one by now.
   command[0]="$(build_dir)/raftkv-server"
   [[ -x "${command[0]}" ]] || die "${command[0]} is missing; run scripts/build.sh, or set RAFTKV_BUILD_DIR"
   kill -TERM "$pid"
-  wait_until "$timeout_s" has_ended "$pid" || die "$name (pid $pid) did not exit within $timeout_s s"
+  wait_until "$timeout_s" has_exited io_progress "$pid" || die "$name (pid $pid) has not exited, and made no progress for $timeout_s s"
   setsid "${command[@]}" "${more_flags[@]}" </dev/null >>"$home/server.log" 2>&1 &
   printf '%s\n' "$!" >"$home/server.pid"
-  if ! wait_until "$timeout_s" caught_up "$port"; then
-    tail -n 5 "$home/server.log" >&2
-    die "$name did not restart and catch up within $timeout_s s; see $home/server.log"
+  if ! wait_for_all; then
+    tail -n 5 "${pending[0]}/server.log" >&2
+    die "${pending[*]##*/} did not catch up after the restart of $name: no progress for $timeout_s s; see ${pending[0]}/server.log"
   fi
   remember_flags
   say "$name is back up (port $port, index $goal)"
 }
 
-all_serve || say "Waiting up to $timeout_s s for all nodes to serve clients."
-wait_until "$timeout_s" all_serve ||
+goal=""
+all_caught_up || say "Waiting for all nodes to serve clients."
+wait_for_all ||
   die "not all nodes are serving clients; check raftkv-cli status. If a node was removed from the cluster, stop it and \
 delete its directory"
 first_leader="$(leader_port)"

@@ -28,7 +28,7 @@
 #
 # In a source tree, the script first installs missing packages and builds into build/. Set RAFTKV_SKIP_BUILD=1 to use
 # build/ as is, or RAFTKV_BUILD_DIR to use the binaries from another build. RAFTKV_START_TIMEOUT sets how many seconds
-# to wait for a leader (default: 30). To stop the cluster, run scripts/stop_cluster.sh.
+# to wait while no node makes progress (default: 30). To stop the cluster, run scripts/stop_cluster.sh.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 source "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/lib.sh"
@@ -328,8 +328,9 @@ follow_members() {
 say "Starting $(plural "${#missing[@]}" node) in $dir"
 for i in "${missing[@]}"; do start_node "$i"; done
 
-deadline=$((SECONDS + timeout_s))
-while :; do
+# Sets $silent to the nodes that do not serve yet, and $leader to 1 if any node does.
+all_started() {
+  local i port before
   silent=()
   leader=0
   for i in $(ids); do
@@ -340,21 +341,25 @@ while :; do
     fi
     if [[ -n "${dead[$i]:-}" ]] || ! is_local "$i"; then continue; fi
     port="${client_of[$i]##*:}"
-    if node_answers "$port" && node_knows_leader "$port"; then leader=1; else silent+=("$i"); fi
+    if node_serves "$port"; then leader=1; else silent+=("$i"); fi
   done
   ((${#pid_of[@]})) || ((leader)) || die "the cluster did not start"
-  if ((leader)); then
-    before="${!client_of[*]} ${!pid_of[*]}"
-    follow_members
-    ((${#silent[@]})) || [[ "$before" != "${!client_of[*]} ${!pid_of[*]}" ]] || break
-  fi
-  if ((SECONDS >= deadline)); then
-    ((leader)) && break
-    for i in "${!pid_of[@]}"; do end_node "$i" -KILL; done
-    die "no leader was elected within $timeout_s s; see $dir/n*/server.log"
-  fi
-  sleep 0.05
-done
+  ((leader)) || return 1
+  before="${!client_of[*]} ${!pid_of[*]}"
+  follow_members
+  ((${#silent[@]} == 0)) && [[ "$before" == "${!client_of[*]} ${!pid_of[*]}" ]]
+}
+start_progress() {
+  local i address
+  for i in "${silent[@]}"; do
+    address="${client_of[$i]:-}" # empty if it has just turned out to be no member
+    node_progress "$(server_of "$dir/n$i")" "${address##*:}"
+  done
+}
+if ! wait_until "$timeout_s" all_started start_progress && ((!leader)); then
+  for i in "${!pid_of[@]}"; do end_node "$i" -KILL; done
+  die "no leader was elected, and no node made progress for $timeout_s s; see $dir/n*/server.log"
+fi
 
 addresses=""
 for i in $(ids); do addresses+="${addresses:+,}${client_of[$i]}"; done

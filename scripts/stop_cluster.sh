@@ -4,7 +4,7 @@
 #   scripts/stop_cluster.sh [--dir run] [--timeout 20]
 #
 #   --dir DIR      the directory of the cluster, or of one of its shards
-#   --timeout S    seconds to wait for a node to exit before killing it
+#   --timeout S    kill a node that neither exits nor makes progress for this many seconds
 #
 # Also stops any node that was started manually with its data in DIR/nN/data. Other processes are left alone.
 set -euo pipefail
@@ -71,20 +71,14 @@ for home in "${!running[@]}"; do
 done
 
 killed=0
-deadline=$((SECONDS + timeout_s))
 for home in "${!running[@]}"; do
   pid="${running[$home]}"
-  while is_server "$pid"; do
-    if ((SECONDS >= deadline)); then
-      say "$(basename "$home") did not exit within $timeout_s s and was killed (pid $pid)."
-      kill -KILL "$pid" 2>/dev/null || true
-      killed=$((killed + 1))
-      deadline_kill=$((SECONDS + 10))
-      while is_server "$pid" && ((SECONDS < deadline_kill)); do sleep 0.05; done
-      break
-    fi
-    sleep 0.05
-  done
+  if ! wait_until "$timeout_s" has_exited io_progress "$pid"; then
+    say "$(basename "$home") made no progress for $timeout_s s and was killed (pid $pid)."
+    kill -KILL "$pid" 2>/dev/null || true
+    killed=$((killed + 1))
+    wait_until 10 has_exited io_progress "$pid" || true
+  fi
   is_server "$pid" || rm -f "$home/server.pid"
 done
 say "Stopped $(plural "${#running[@]}" node) in $dir; the data was kept."

@@ -58,7 +58,7 @@ raftkv_use_profile(raftkv_fake_node test)
 raftkv_test(unit/client LINK raftkv_fake_node
   TIMING *Deadline* ClusterClientDeadNodes.* ClusterClientUnknown.*ThatNobody* *.AShardThatHangs*)
 raftkv_test(unit/client/cli LINK raftkv_fake_node raftkv_cli
-  TIMING CliBench.*Latencies* CliBench.Stops* CliBench.GivesUp* CliStatusHealth.NodesThatHang*)
+  TIMING CliBench.*Latencies* CliBench.Stops* CliBench.GivesUp* CliStatusHealth.NodesThatHang* SlowSave.*)
 raftkv_test(unit/client/shards PROGRAM mover_test ONE_THREAD LINK raftkv_mover)
 raftkv_test(unit/client/proxy PROGRAM sidecar_test ONE_THREAD LINK raftkv_proxy_core raftkv_replica raftkv_memory_stores
   LONG Sidecar.ACutAtAnyByte*)

@@ -4,10 +4,12 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <set>
 #include <thread>
 #include <utility>
 
 #include "client/admin/known_error.h"
+#include "client/admin/member_loading.h"
 #include "client/admin/node_status.h"
 
 namespace raftkv::client {
@@ -69,10 +71,6 @@ class NewNodeProbe {
   Deadline ask_again_;
 };
 
-std::string no_progress_message(const MembersView&) {
-  return "";
-}
-
 std::string members_text(const MembersView& view) {
   std::vector<std::string> names;
   names.reserve(view.members.size());
@@ -89,12 +87,12 @@ std::string without_digits(std::string text) {
 
 }  // namespace
 
-ClusterChange::ClusterChange(std::vector<Address> nodes, Deadline deadline,
+ClusterChange::ClusterChange(std::vector<Address> nodes, ProgressDeadline deadline,
                              std::function<void(const std::string&)> notify)
-    : nodes_(std::move(nodes)), deadline_(deadline), notify_(std::move(notify)) {}
+    : nodes_(std::move(nodes)), deadline_(std::move(deadline)), notify_(std::move(notify)) {}
 
 std::expected<MembersView, ChangeFailure> ClusterChange::view() {
-  const Deadline wait_until = std::min(deadline_, Clock::now() + kLeaderWaitMax);
+  const Deadline wait_until = std::min(deadline_.at(), Clock::now() + kLeaderWaitMax);
   auto view = query_members(nodes_, wait_until, [this](const std::string& errors) {
     notify_(fmt::format("waiting for a leader ({})", errors));
   });
@@ -111,26 +109,27 @@ std::expected<MembersView, ChangeFailure> ClusterChange::view() {
   return *view;
 }
 
-ClusterChange::Outcome ClusterChange::execute(
-    const std::vector<std::string>& args, const Done& done,
-    const std::function<std::string(const MembersView&)>& progress) {
-  bool asked = args.empty();
+bool ClusterChange::pause() const {
+  if (Clock::now() + kPause >= deadline_.at()) return false;
+  std::this_thread::sleep_for(kPause);
+  return true;
+}
+
+ClusterChange::Outcome ClusterChange::execute(const std::vector<std::string>& args,
+                                              const Done& done) {
+  bool asked = false;
   std::string unknown_error;  // if the outcome of the last attempt is unknown: its error
-  std::string last_message;
-  Deadline notify_again_at{};
+  deadline_.extend();
   for (;;) {
     const auto now = view();
     if (!now) {
       if (!asked) return std::unexpected(now.error());
-      // If the query failed only because the deadline has passed, report the last progress.
-      const bool late = Clock::now() >= deadline_ && !last_message.empty();
-      if (unknown_error.empty())
-        unknown_error = late ? unfinished_change_text(last_message) : now.error().text;
-      return failure(ErrorCode::kOutcomeUnknown, unknown_error);
+      return failure(ErrorCode::kOutcomeUnknown,
+                     unknown_error.empty() ? now.error().text : unknown_error);
     }
     if (now->stable() && (done ? done(*now) : asked && unknown_error.empty())) return *now;
     if (!asked || (!unknown_error.empty() && now->stable())) {
-      const auto left = std::chrono::ceil<std::chrono::milliseconds>(deadline_ - Clock::now());
+      const auto left = std::chrono::ceil<std::chrono::milliseconds>(deadline_.at() - Clock::now());
       ClusterClient client(nodes_, {.command_timeout = std::clamp<std::chrono::milliseconds>(
                                         left, kPause, kLeaderWaitMax)});
       const Result<Reply> result = client.command(args, Retry::kUnsafe);
@@ -141,20 +140,66 @@ ClusterChange::Outcome ClusterChange::execute(
       unknown_error = result ? "" : result.error().text;
       continue;
     }
-    if (std::string line = progress(*now); !line.empty() && line != last_message) {
-      // A line that differs only in numbers (a learner's lag) is shown once per kProgressInterval.
-      if (without_digits(line) != without_digits(last_message) || Clock::now() >= notify_again_at) {
-        notify_(line);
-        notify_again_at = Clock::now() + kProgressInterval;
-      }
-      last_message = std::move(line);
-    }
-    // There is no time to ask again. The error reports the last progress, not a missing answer.
-    if (Clock::now() + kPause >= deadline_) {
-      return failure(ErrorCode::kOutcomeUnknown, unfinished_change_text(last_message));
-    }
-    std::this_thread::sleep_for(kPause);
+    if (!pause()) return failure(ErrorCode::kOutcomeUnknown, unfinished_change_text(""));
   }
+}
+
+ClusterChange::Outcome ClusterChange::wait_while(
+    const std::function<std::string(const MembersView&)>& obstacle) {
+  std::string last;
+  Deadline notify_again_at{};
+  do {
+    const auto now = view();
+    // If the query failed only because the deadline has passed, report the last progress.
+    if (!now && deadline_.expired() && !last.empty()) break;
+    if (!now) return now;
+    std::string line = obstacle(*now);
+    if (line.empty()) return now;
+    // A line that differs only in numbers (a learner's lag) is shown once per kProgressInterval.
+    if (without_digits(line) != without_digits(last) ||
+        (line != last && Clock::now() >= notify_again_at)) {
+      notify_(line);
+      notify_again_at = Clock::now() + kProgressInterval;
+    }
+    last = std::move(line);
+  } while (pause());
+  return failure(ErrorCode::kTimedOut, last);
+}
+
+ClusterChange::Outcome ClusterChange::wait_for_new_voter(uint64_t id, const std::string& client) {
+  NewNodeProbe new_node(id, client);
+  const Outcome outcome = wait_while([&](const MembersView& view) {
+    const MemberView* member = view.find(id);
+    if (member == nullptr) return fmt::format("node {} is no longer a member", id);
+    if (!member->leader && !member->active.value_or(false)) {
+      return fmt::format("node {} was added as a {} but is unresponsive: {}", id, member->role,
+                         new_node.error());
+    }
+    // Voters are checked too, because before release 1.3 a leader promotes a learner that is
+    // loading.
+    std::string loading = poll_loading(view, *member, deadline_);
+    if (!loading.empty() || (member->voter() && view.stable())) return loading;
+    const uint64_t lag = member->lag.value_or(0);
+    return fmt::format("node {} is catching up as a learner ({} {} behind)", id, lag,
+                       lag == 1 ? "entry" : "entries");
+  });
+  if (outcome) return outcome;
+  return failure(ErrorCode::kOutcomeUnknown, unfinished_change_text(outcome.error().text));
+}
+
+ClusterChange::Outcome ClusterChange::wait_for_data(
+    const std::function<bool(const MemberView&)>& matters) {
+  std::set<uint64_t> loaded;  // not polled again, because their progress would hide another's stall
+  return wait_while([&](const MembersView& view) {
+    for (const MemberView& member : view.members) {
+      if (!matters(member) || !member.active.value_or(false) || loaded.contains(member.id))
+        continue;
+      const std::string loading = poll_loading(view, member, deadline_);
+      if (!loading.empty()) return loading + "; use --force to proceed without waiting";
+      loaded.insert(member.id);
+    }
+    return std::string();
+  });
 }
 
 ClusterChange::Outcome ClusterChange::add(uint64_t id, const std::string& client,
@@ -169,40 +214,22 @@ ClusterChange::Outcome ClusterChange::add(uint64_t id, const std::string& client
                       id, known->client, known->peer));
     }
     if (!known->voter() && promote && !known->promote) return this->promote(id, false);
+    if (!promote) return now;
   }
   if (now.find(id) == nullptr) {
     notify_(fmt::format("adding node {} as a learner", id));
     std::vector<std::string> args = {"RAFT.MEMBERS", "ADD", std::to_string(id), client, peer};
     if (!promote) args.emplace_back("NOPROMOTE");
-    auto added = execute(
-        args, [id](const MembersView& view) { return view.find(id) != nullptr; },
-        no_progress_message);
+    auto added = execute(args, [id](const MembersView& view) { return view.find(id) != nullptr; });
     if (!added || !promote) return added;
   }
-  const auto progress = [id, new_node = NewNodeProbe(id, client)](const MembersView& view) mutable {
-    const MemberView* member = view.find(id);
-    if (member == nullptr || member->voter()) return std::string();
-    if (!member->active.value_or(false)) {
-      return fmt::format("node {} was added as a learner but is unresponsive: {}", id,
-                         new_node.error());
-    }
-    const uint64_t lag = member->lag.value_or(0);
-    return fmt::format("node {} is catching up as a learner ({} {} behind)", id, lag,
-                       lag == 1 ? "entry" : "entries");
-  };
-  return execute(
-      {},
-      [id, promote](const MembersView& view) {
-        const MemberView* member = view.find(id);
-        return member != nullptr && (member->voter() || !promote);
-      },
-      progress);
+  return wait_for_new_voter(id, client);
 }
 
 ClusterChange::Outcome ClusterChange::check(const std::vector<std::string>& args) {
   if (RAFTKV_TRY(view()).supported_version == 0)
     return failure(ErrorCode::kErrorReply, "--dry_run requires a leader of release 1.2 or later");
-  return execute(args, nullptr, no_progress_message);
+  return execute(args, nullptr);
 }
 
 ClusterChange::Outcome ClusterChange::check_replacement(uint64_t old_id, uint64_t id,
@@ -225,11 +252,16 @@ ClusterChange::Outcome ClusterChange::remove(uint64_t id, bool force, bool dry_r
     args.emplace_back("DRYRUN");
     return check(args);
   }
+  const MemberView& old = *now.find(id);
+  if (!force && old.voter() && (old.leader || old.active.value_or(false))) {
+    const auto remains = [id](const MemberView& one) {
+      return one.id != id && (one.voter() || one.promote);
+    };
+    RAFTKV_TRY(wait_for_data(remains));
+  }
   notify_(fmt::format("removing node {}{}", id,
                       now.leader == id ? " (transferring leadership first)" : ""));
-  return execute(
-      args, [id](const MembersView& view) { return view.find(id) == nullptr; },
-      no_progress_message);
+  return execute(args, [id](const MembersView& view) { return view.find(id) == nullptr; });
 }
 
 ClusterChange::Outcome ClusterChange::promote(uint64_t id, bool force) {
@@ -239,15 +271,13 @@ ClusterChange::Outcome ClusterChange::promote(uint64_t id, bool force) {
         ErrorCode::kErrorReply,
         fmt::format("node {} is not a member; the members are {}", id, members_text(now)));
   }
+  if (!force) RAFTKV_TRY(wait_for_data([id](const MemberView& one) { return one.id == id; }));
   std::vector<std::string> args = {"RAFT.MEMBERS", "PROMOTE", std::to_string(id)};
   if (force) args.emplace_back("FORCE");
-  return execute(
-      args,
-      [id](const MembersView& view) {
-        const MemberView* member = view.find(id);
-        return member != nullptr && member->voter();
-      },
-      no_progress_message);
+  return execute(args, [id](const MembersView& view) {
+    const MemberView* member = view.find(id);
+    return member != nullptr && member->voter();
+  });
 }
 
 ClusterChange::Outcome ClusterChange::update(uint64_t id, const std::string& client,
@@ -256,7 +286,7 @@ ClusterChange::Outcome ClusterChange::update(uint64_t id, const std::string& cli
   if (force) args.emplace_back("FORCE");
   // The list shows where a member is reached, which may not be in the log yet. So only the reply
   // says that the change is done.
-  return execute(args, nullptr, no_progress_message);
+  return execute(args, nullptr);
 }
 
 ClusterChange::Outcome ClusterChange::transfer(uint64_t target) {
@@ -265,12 +295,9 @@ ClusterChange::Outcome ClusterChange::transfer(uint64_t target) {
   if (before != target) notify_(fmt::format("asking node {} to transfer leadership", before));
   std::vector<std::string> args = {"RAFT.TRANSFER"};
   if (target != 0) args.push_back(std::to_string(target));
-  return execute(
-      args,
-      [before, target](const MembersView& view) {
-        return target == 0 ? view.leader != before : view.leader == target;
-      },
-      no_progress_message);
+  return execute(args, [before, target](const MembersView& view) {
+    return target == 0 ? view.leader != before : view.leader == target;
+  });
 }
 
 }  // namespace raftkv::client

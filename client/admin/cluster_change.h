@@ -10,24 +10,27 @@
 #include "base/error.h"
 #include "client/admin/members_view.h"
 #include "client/cluster_client.h"
+#include "client/progress_deadline.h"
 
 namespace raftkv::client {
 
 class ClusterChange {
  public:
   // `notify` is called with lines of progress, without a newline.
-  ClusterChange(std::vector<Address> nodes, Deadline deadline,
+  ClusterChange(std::vector<Address> nodes, ProgressDeadline deadline,
                 std::function<void(const std::string&)> notify);
 
   // The members after the change.
   using Outcome = Result<MembersView>;
 
-  // Returns once the node votes; without `promote`, once it is a learner.
+  // Returns once the node votes and has loaded its data; without `promote`, once it is a learner.
   Outcome add(uint64_t id, const std::string& client, const std::string& peer, bool promote);
+  // Without `force`, a running voter is removed only once the other voters have loaded their data.
   Outcome remove(uint64_t id, bool force, bool dry_run = false);
   // Has the leader check that it would add this node in the place of `old_id`. Changes nothing.
   Outcome check_replacement(uint64_t old_id, uint64_t id, const std::string& client,
                             const std::string& peer);
+  // Without `force`, first waits until the learner has loaded its data.
   Outcome promote(uint64_t id, bool force);
   Outcome update(uint64_t id, const std::string& client, const std::string& peer, bool force);
   // Transfers leadership to `target`; 0: to the most suitable voter.
@@ -42,14 +45,21 @@ class ClusterChange {
   using Done = std::function<bool(const MembersView&)>;
 
   // Sends `args`, unless they are empty or the change is `done` already. Waits until it is `done`.
-  Outcome execute(const std::vector<std::string>& args, const Done& done,
-                  const std::function<std::string(const MembersView&)>& progress);
+  Outcome execute(const std::vector<std::string>& args, const Done& done);
+  // Polls until `obstacle` returns an empty string, and shows its other results as progress. After
+  // a timeout, the error is the last obstacle.
+  Outcome wait_while(const std::function<std::string(const MembersView&)>& obstacle);
+  Outcome wait_for_new_voter(uint64_t id, const std::string& client);
+  // Waits until the responsive members for which `matters` is true have loaded their data.
+  Outcome wait_for_data(const std::function<bool(const MemberView&)>& matters);
+  // Sleeps until the next poll. False if the deadline leaves no time for one.
+  bool pause() const;
 
   // Sends a command that has the option DRYRUN.
   Outcome check(const std::vector<std::string>& args);
 
   std::vector<Address> nodes_;
-  Deadline deadline_;
+  ProgressDeadline deadline_;
   std::function<void(const std::string&)> notify_;
 };
 

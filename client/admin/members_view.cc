@@ -55,7 +55,9 @@ Result<MembersView> query_node_members(const Address& node, Deadline deadline) {
   auto connection = RAFTKV_TRY(Connection::connect(node, deadline));
   connection.append(std::vector<std::string>{"RAFT.MEMBERS", "LIST"});
   const auto reply = RAFTKV_TRY(connection.receive(deadline));
-  return parse_members(reply);
+  MembersView view = RAFTKV_TRY(parse_members(reply));
+  view.answered_at = node;
+  return view;
 }
 
 }  // namespace

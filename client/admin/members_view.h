@@ -33,6 +33,7 @@ struct MemberView {
 struct MembersView {
   std::string shard_id;
   uint64_t answered_by = 0;  // the node that sent this
+  Address answered_at{};     // where query_members() has reached that node
   uint64_t leader = 0;       // 0: none known
   uint64_t term = 0;
   uint64_t index = 0;  // of the log entry with this membership

@@ -330,7 +330,7 @@ NodeStatus query_one(const Address& address, std::chrono::milliseconds timeout) 
   const Deadline deadline = Clock::now() + timeout;
   auto connection = connect_to_node(node, deadline);
   if (!connection) return node;
-  if (const auto asked = ask_all(node, {{"INFO", "persistence", "raft"}}, *connection, deadline);
+  if (const auto asked = ask_all(node, {{"INFO", "raft", "persistence"}}, *connection, deadline);
       !asked) {
     node.error = asked.error().text;
   }

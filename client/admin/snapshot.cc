@@ -3,11 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
-#include <condition_variable>
-#include <mutex>
 #include <optional>
-#include <stop_token>
 #include <thread>
 #include <utility>
 
@@ -16,6 +12,7 @@
 #include "client/admin/known_error.h"
 #include "client/admin/node_status.h"
 #include "client/error_class.h"
+#include "client/progress_deadline.h"
 
 namespace raftkv::client {
 namespace {
@@ -25,32 +22,6 @@ using Failure = std::unexpected<Error>;
 // The pause before the nodes are asked again for a leader.
 constexpr std::chrono::milliseconds kLeaderPause{100};
 constexpr std::chrono::milliseconds kProgressPollInterval{200};
-
-// Reports the progress of the snapshot, in its own thread, until it is destroyed.
-class SaveProgressPoller {
- public:
-  SaveProgressPoller(const Address& node, const SaveProgress& progress) {
-    if (!progress) return;
-    thread_ = std::jthread([node, &progress](const std::stop_token& stop) {
-      auto connection = Connection::connect(node, Clock::now() + kNodeTimeout);
-      std::mutex mutex;
-      std::condition_variable_any ended;
-      while (connection && !stop.stop_requested()) {
-        connection->append(std::array<std::string, 2>{"INFO", "persistence"});
-        const auto reply = connection->receive(Clock::now() + kNodeTimeout);
-        if (!reply) return;
-        const InfoText info(reply->text);
-        const uint64_t all = info.number("current_save_keys_total").value_or(0);
-        if (all != 0) progress(info.number("current_save_keys_processed").value_or(0), all);
-        std::unique_lock lock(mutex);
-        ended.wait_for(lock, stop, kProgressPollInterval, [] { return false; });
-      }
-    });
-  }
-
- private:
-  std::jthread thread_;
-};
 
 Result<Address> find_node(const SnapshotPlan& plan, Deadline until) {
   const std::string_view name = plan.node;
@@ -89,12 +60,15 @@ Result<Address> find_node(const SnapshotPlan& plan, Deadline until) {
 class SnapshotRequest {
  public:
   SnapshotRequest(const SnapshotPlan& plan, const Address& node, const SaveProgress& progress)
-      : plan_(plan), node_(node), progress_(progress) {}
+      : plan_(plan),
+        node_(node),
+        progress_(progress),
+        deadline_(plan.stall_timeout, plan.deadline) {}
 
   // Nothing if the node was asked as the leader, but does not lead any more.
   Result<std::optional<SnapshotInfo>> run() {
     auto connected =
-        Connection::connect(node_, std::min(plan_.deadline, Clock::now() + 3 * kNodeTimeout));
+        Connection::connect(node_, std::min(deadline_.at(), Clock::now() + 3 * kNodeTimeout));
     if (!connected) return failed("could not connect", connected.error().text);
     connection_.emplace(*std::move(connected));
     // A read comes first: when it is answered, the node has applied all writes that were
@@ -131,15 +105,37 @@ class SnapshotRequest {
 
   Result<Reply> call(const std::vector<std::string>& args) {
     connection_->append(args);
-    auto reply = connection_->receive(plan_.deadline);
+    auto reply = connection_->receive(deadline_.at());
     if (!reply) return failed(args[0], reply.error().text);
     return reply;
   }
 
+  void poll_progress() {
+    const NodeStatus node = query_one(node_, kNodeTimeout);
+    const uint64_t all = node.info.number("current_save_keys_total").value_or(0);
+    const uint64_t saved = node.info.number("current_save_keys_processed").value_or(0);
+    // The node may have to finish an earlier snapshot first.
+    deadline_.observe(fmt::format("saved after {}", node.snapshot_index), saved);
+    if (progress_ && all != 0) progress_(saved, all);
+  }
+
+  Result<Reply> receive_with_progress() {
+    for (Deadline poll_at = Clock::now() + kProgressPollInterval;;) {
+      if (auto reply = connection_->received()) return *std::move(reply);
+      if (Clock::now() >= poll_at) {
+        poll_progress();
+        poll_at = Clock::now() + kProgressPollInterval;
+      }
+      if (deadline_.expired()) return Failure("timed out");
+      RAFTKV_TRY(connection_->wait(std::min(poll_at, deadline_.at())));
+    }
+  }
+
   Result<> save() {
-    const SaveProgressPoller watcher(node_, progress_);
-    const auto reply = call({"SAVE"});
-    if (!reply) return Failure(reply.error());
+    connection_->append(std::vector<std::string>{"SAVE"});
+    const auto reply = receive_with_progress();
+    if (!reply) return failed("SAVE", reply.error().text);
+    deadline_.extend();
     // The snapshot exists even if a node that has replaced Redis cannot write dump.rdb.
     if (reply->is_error() && !reply->text.starts_with(kDumpFailedError))
       return failed("SAVE", reply->text);
@@ -167,13 +163,15 @@ class SnapshotRequest {
   const SnapshotPlan& plan_;
   const Address& node_;
   const SaveProgress& progress_;
+  ProgressDeadline deadline_;
   std::optional<Connection> connection_;
 };
 
 }  // namespace
 
 Result<TakenSnapshot> take_snapshot(const SnapshotPlan& plan, const SaveProgress& progress) {
-  const Deadline find_until = std::min(plan.deadline, Clock::now() + plan.find_timeout);
+  const Deadline find_until =
+      std::min(plan.deadline.value_or(Deadline::max()), Clock::now() + plan.find_timeout);
   for (;;) {
     const auto node = find_node(plan, find_until);
     if (!node) return Failure(node.error());

@@ -30,10 +30,13 @@ using SaveProgress = std::function<void(uint64_t, uint64_t)>;
 
 struct SnapshotPlan {
   std::vector<Address> nodes;
-  std::string node;   // the id or address of the node that takes the snapshot; empty: the leader
-  Deadline deadline;  // when the snapshot must be done
+  std::string node;  // the id or address of the node that takes the snapshot; empty: the leader
+  std::optional<Deadline> deadline{};  // when the snapshot must be done
   // How long to wait for a leader, or for the node to answer.
   std::chrono::milliseconds find_timeout{5000};
+  // Applies without a deadline. It is long because progress is counted in keys, and neither a huge
+  // key nor the final sync shows any.
+  std::chrono::milliseconds stall_timeout = std::chrono::hours(1);
 };
 
 struct TakenSnapshot {
@@ -47,7 +50,7 @@ struct TakenSnapshot {
 // The leader's snapshot has all writes that were acknowledged before the call. So has that of
 // another node, unless the node is partitioned or serves stale reads.
 //
-// `progress` may be empty. It is called in another thread until this returns.
+// `progress` may be empty.
 Result<TakenSnapshot> take_snapshot(const SnapshotPlan& plan, const SaveProgress& progress);
 
 }  // namespace raftkv::client

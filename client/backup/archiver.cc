@@ -9,6 +9,7 @@
 #include "base/plural.h"
 #include "client/backup/backup_records.h"
 #include "client/backup/destination.h"
+#include "client/progress_deadline.h"
 
 namespace raftkv::client {
 namespace {
@@ -337,12 +338,13 @@ class Archiver {
       return on_archive_error(closed.error());
     }
     wants_snapshot_ = false;
-    const ExportPlan plan{.snapshot = {.nodes = plan_.nodes,
-                                       .node = node_.to_string(),
-                                       .deadline = ports_.now() + plan_.snapshot_time_max,
-                                       .find_timeout = plan_.retry_timeout},
-                          .file = destination_->incoming_path(),
-                          .replace = true};
+    const ExportPlan plan{
+        .snapshot = {.nodes = plan_.nodes,
+                     .node = node_.to_string(),
+                     .deadline = fixed_deadline(ports_.now(), plan_.snapshot_time_max),
+                     .find_timeout = plan_.retry_timeout},
+        .file = destination_->incoming_path(),
+        .replace = true};
     snapshot_.start(ports_, [this, plan] { return take_snapshot(plan); });
   }
 

@@ -28,8 +28,8 @@ struct BackupPlan {
   bool max_age_is_default = false;             // see max_age_to_record()
   std::optional<std::chrono::seconds> keep{};  // nothing: no file is ever removed
   std::chrono::milliseconds retry_timeout{0};  // without `follow`: how long to retry after errors
-  std::chrono::seconds snapshot_time_max{0};
-  ExportProgress progress{};                         // of a snapshot; called in another thread
+  std::chrono::seconds snapshot_time_max{0};   // 0: no limit while it makes progress
+  ExportProgress progress{};                   // of a snapshot; called in another thread
   std::function<void(const std::string&)> notify{};  // gets messages, a sentence at a time
   std::stop_token stop{};                            // ends a backup with `follow`
 };

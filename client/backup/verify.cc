@@ -69,7 +69,7 @@ class Verifier {
           where));
     }
     // No archiver writes to a location that the cluster does not know.
-    deadline_ = ports_.now() + (is_known_ ? plan_.digest_wait : std::chrono::seconds(0));
+    if (is_known_) wait_left_ = plan_.digest_wait.value_or(kDigestArchivingWait);
     return State::kRestoring;
   }
 
@@ -86,7 +86,7 @@ class Verifier {
     const bool lacks_handoff = trial_.index < leader_->commit_index &&
                                trial_.gained_time_ms < leader_->shard.gained_time_ms;
     if (!lacks_digest && !lacks_handoff) return State::kComparing;
-    if (ports_.now() + pause_ > deadline_) {
+    if (pause_ > wait_left_) {
       problem_ =
           lacks_digest
               ? "the archive cannot be verified, because no data digest has been archived since "
@@ -96,9 +96,20 @@ class Verifier {
     }
     plan_.notify(lacks_digest ? "waiting for the next data digest to be archived"
                               : "waiting for the shard's newly received slots to be archived");
+    if (lacks_digest && !plan_.digest_wait) wait_for_running_digest();
+    wait_left_ -= pause_;
     // The archiver is another process, so its progress is polled for.
     ports_.sleep(std::exchange(pause_, 2 * pause_));
     return State::kRestoring;
+  }
+
+  void wait_for_running_digest() {
+    auto leader = find_leader(ports_, plan_.timeout);
+    const uint64_t previous = leader ? leader->digests.last_index : 0;
+    while (leader && leader->digests.in_progress && leader->digests.last_index == previous) {
+      ports_.sleep(std::chrono::seconds(1));
+      leader = find_leader(ports_, plan_.timeout);
+    }
   }
 
   Result<State> compare() {
@@ -156,8 +167,8 @@ class Verifier {
   Result<NodeStatus> leader_ = std::unexpected("no node was asked");
   storage::Location location_;  // of the backup
   std::string folder_;
-  bool is_known_ = false;  // the cluster has a record of the location
-  Deadline deadline_;      // for the last restore
+  bool is_known_ = false;              // the cluster has a record of the location
+  std::chrono::seconds wait_left_{0};  // for the pauses between restores
   std::chrono::seconds pause_{1};
   Clock::time_point began_;  // of trial_
   TrialRestore trial_;

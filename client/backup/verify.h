@@ -4,6 +4,7 @@
 #include <chrono>
 #include <functional>
 #include <nlohmann/json.hpp>
+#include <optional>
 #include <string>
 
 #include "client/backup/backup_ports.h"
@@ -11,10 +12,14 @@
 
 namespace raftkv::client {
 
+inline constexpr std::chrono::seconds kDigestArchivingWait{300};
+
 struct VerifyPlan {
   storage::Location location;            // of the backup, or of the shard's archive in it
   std::chrono::milliseconds timeout{0};  // for finding the leader
-  std::chrono::seconds digest_wait{0};   // for the digest that follows a new snapshot
+  // How long to wait for the digest that follows a new snapshot. The restores do not count. By
+  // default: while the leader computes the digest, and then kDigestArchivingWait.
+  std::optional<std::chrono::seconds> digest_wait{};
   std::function<void(const std::string&)> notify{};  // gets messages, a sentence at a time
 };
 

@@ -4,6 +4,9 @@
 
 #include <thread>
 
+#include "client/admin/node_status.h"
+#include "client/progress_deadline.h"
+
 namespace raftkv::client {
 
 Result<Address> check_reversible(const ReversePlan& plan, Shards& shards, Target& target) {
@@ -45,17 +48,21 @@ Result<> start_reverse_replication(const ReversePlan& plan, RedisSource& server,
 }
 
 Result<> wait_for_reverse_link(RedisSource& server, const Address& primary) {
-  for (Deadline deadline = Clock::now() + server.options().timeout; Clock::now() < deadline;) {
-    const auto reply = RAFTKV_TRY(server.call({"INFO", "replication"}));
+  for (ProgressDeadline deadline(server.options().timeout); !deadline.expired();) {
+    const auto reply = RAFTKV_TRY(server.call({"INFO"}));
     const InfoText info(reply.text);
     if (info.text("master_link_status") == "up") return {};
+    // The primary writes a snapshot, which the server then receives and loads.
+    const InfoText saving = query_one(primary, kNodeTimeout).info;
+    deadline.observe("saved", saving.number("current_save_keys_processed").value_or(0));
+    deadline.observe("received", info.number("master_sync_read_bytes").value_or(0));
+    deadline.observe("loaded", info.number("loading_loaded_bytes").value_or(0));
     // Polls, because Redis reports the state of its link only when asked.
     std::this_thread::sleep_for(std::chrono::milliseconds(50));
   }
-  return server.error(
-      fmt::format("is not replicating from {} yet. It may still be loading the data; if not, check "
-                  "its log for errors",
-                  primary.to_string()));
+  return server.error(fmt::format(
+      "is not replicating from {} yet, and is making no progress; check its log for errors",
+      primary.to_string()));
 }
 
 }  // namespace raftkv::client

@@ -22,7 +22,7 @@ Result<Address> check_reversible(const ReversePlan& plan, Shards& shards, Target
 // Returns when `server` has become a replica of `primary`.
 Result<> start_reverse_replication(const ReversePlan& plan, RedisSource& server,
                                    const Address& primary);
-// Waits until its replication link is up, for at most the timeout of `server`.
+// Waits until its replication link is up. Fails after the timeout of `server` without progress.
 Result<> wait_for_reverse_link(RedisSource& server, const Address& primary);
 
 }  // namespace raftkv::client

@@ -132,13 +132,19 @@ Result<> Resharder::settle() {
   RAFTKV_TRY(cluster_.teach(cluster_.topology()));
   for (auto& [number, shard] : cluster_.shards()) {
     if (!shard || !shard->is_connected()) continue;
-    const auto has_cleaned = [this](const ShardReport& report) {
-      if (!report.record.cleaning) return true;
+    bool cleaning = true;
+    int64_t fewest_keys = INT64_MAX;
+    const auto has_progressed = [&](const ShardReport& report) {
+      cleaning = report.record.cleaning;
+      if (!cleaning) return true;
       reporter_.progress(fmt::format("cleaning up shard {}: {} still stored", report.number,
                                      plural(report.keys, "key")));
-      return false;
+      if (report.keys >= fewest_keys) return false;
+      fewest_keys = report.keys;
+      return true;
     };
-    RAFTKV_TRY(shard->wait_until(has_cleaned, kCleanupWait.limit, kCleanupWait.missing));
+    while (cleaning)
+      RAFTKV_TRY(shard->wait_until(has_progressed, kCleanupWait.limit, kCleanupWait.missing));
   }
   return {};
 }

@@ -14,6 +14,7 @@
 
 #include "base/plural.h"
 #include "base/printable_key.h"
+#include "client/progress_deadline.h"
 #include "storage/archive/shard_files.h"
 #include "storage/disk/file_error.h"
 #include "storage/disk/rename_new.h"
@@ -158,15 +159,14 @@ class Download {
       : plan_(plan), progress_(progress), snapshot_(snapshot), file_(file) {}
 
   End run() {
-    auto give_up_at = Clock::now() + plan_.stall_timeout;
+    ProgressDeadline stall(plan_.stall_timeout);
     while (received_bytes_ < size()) {
-      const uint64_t before = received_bytes_;
       const Step step = resume();
       if (step == Step::kDone) break;
       if (step == Step::kGone) return End::kGone;
       if (step == Step::kFinal) return End::kFailed;
-      if (received_bytes_ > before) give_up_at = Clock::now() + plan_.stall_timeout;
-      if (Clock::now() >= std::min(give_up_at, plan_.snapshot.deadline)) return End::kFailed;
+      stall.observe("received", received_bytes_);
+      if (stall.expired() || Clock::now() >= deadline()) return End::kFailed;
       std::this_thread::sleep_for(kReconnectPause);
     }
     return End::kWhole;
@@ -182,6 +182,7 @@ class Download {
   };
 
   uint64_t size() const { return snapshot_.info.bytes; }
+  Deadline deadline() const { return plan_.snapshot.deadline.value_or(Deadline::max()); }
 
   // Downloads over one connection, to the end or until the connection breaks.
   Step resume() {
@@ -197,8 +198,8 @@ class Download {
                                      std::to_string(kPartBytes)});
         asked += std::min(kPartBytes, size() - asked);
       }
-      const auto part = connection->receive(
-          std::min(plan_.snapshot.deadline, Clock::now() + plan_.stall_timeout));
+      const auto part =
+          connection->receive(std::min(deadline(), Clock::now() + plan_.stall_timeout));
       if (!part) return on_connection_error(part.error().text);
       --ahead;
       if (const Step step = store_part(*part); step != Step::kDone) return step;

@@ -68,6 +68,11 @@ size_t tolerable_failure_count(const ClusterStatus& cluster, const Quorum& quoru
                                const std::vector<Finding>& found) {
   constexpr std::array kWaitFor = {Rule::kDiskHangs, Rule::kMainThread, Rule::kLoading,
                                    Rule::kRepairing, Rule::kBehind,     Rule::kLink};
+  // Such a learner may be the replacement for the node that the operator wants to stop.
+  const auto is_joining = [](const MemberStatus& one) {
+    return one.awaits_promotion && one.answers;
+  };
+  if (std::ranges::any_of(cluster.members, is_joining)) return 0;
   std::set<uint64_t> slow;  // a quorum that depends on one of these would barely serve
   for (const Finding& finding : found) {
     if (finding.node != 0 && !is_voter_id(cluster, finding.node)) continue;

@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -29,6 +30,7 @@ struct MemberStatus {
   uint64_t behind_s = 0;               // how long it has been behind the leader's commits
   int64_t clock_us = 0;                // how far its clock is ahead of this node's
   std::optional<NodeReport> report{};  // its newest report about itself
+  bool awaits_promotion = false;       // a learner that will become a voter automatically
 };
 
 // The cluster as one node sees it.
@@ -57,6 +59,9 @@ struct ClusterStatus {
 // is well. Unless it is an error, it also names the leader, and says whether a node may be taken
 // down. Where the cause of a problem is known, its symptoms have no findings of their own.
 std::vector<Finding> findings(const ClusterStatus& cluster);
+
+// The members that have reported that they have loaded their data and replayed the log.
+std::set<uint64_t> loaded_members(const ClusterStatus& cluster);
 
 // True if the shard is heard, has the latest shared state, and has no warning or error about
 // itself.

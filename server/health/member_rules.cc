@@ -292,6 +292,17 @@ Finding unwritable_disk_finding(uint64_t id, const NodeReport& report, bool lead
                   advice_on_freeing_space(report))};
 }
 
+std::set<uint64_t> loaded_members(const ClusterStatus& cluster) {
+  std::set<uint64_t> ids;
+  for (const MemberStatus& member : cluster.members) {
+    // A new node is not loading until it has received a snapshot.
+    if (member.report && !member.report->loading && member.report->applied != 0 &&
+        member.behind_s <= kBehindSecondsMax)
+      ids.insert(member.id);
+  }
+  return ids;
+}
+
 void diagnose_member(const ClusterStatus& cluster, const MemberStatus& member,
                      std::vector<Finding>& all) {
   if (!member.answers) return;

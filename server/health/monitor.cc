@@ -462,7 +462,8 @@ MemberStatus HealthMonitor::member_status(const Member& member, const raft::Stat
                       .role = member.role,
                       .address = client_endpoint(member).to_string(),
                       .peer_address = peer_endpoint(member).to_string(),
-                      .name = name_of(member)};
+                      .name = name_of(member),
+                      .awaits_promotion = member.role == MemberRole::kLearner && member.promote};
   bool heard_by_leader = true;  // as far as this node knows
   if (const NodeReport* leader = report_of(status.leader)) {
     const auto known = std::ranges::find(leader->followers, member.id, &NodeReport::Follower::id);

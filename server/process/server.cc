@@ -251,6 +251,7 @@ void Server::tick() {
   if (auto& sentinel = client_ports_.sentinel()) sentinel->tick(kTickIntervalMs);
   const ClusterStatus cluster = status_.monitor().cluster();
   replica_->gossip().set_links(cluster.shard_links);
+  replica_->members().set_loaded(loaded_members(cluster));
   watch_.on_members(cluster);
   if (status_.monitor().caught_up()) {
     watch_.on_shards(cluster);

@@ -100,6 +100,7 @@ class Replica {
   const Defragmenter& defragmenter() const { return defragmenter_; }
   DatasetLifecycle& dataset() { return dataset_; }
   const DatasetLifecycle& dataset() const { return dataset_; }
+  Members& members() { return members_; }
   const Members& members() const { return members_; }
   const MemberVersions& versions() const { return versions_; }
   Leadership& leadership() { return leadership_; }

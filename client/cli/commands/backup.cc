@@ -63,7 +63,8 @@ class BackupCommand : public CliCommand {
                    "with --follow, how often the archive check rereads files that appear unchanged "
                    "(default: 1h for a directory, otherwise 24h)");
     flags.number("deadline", &deadline_s_, 1, 86'400,
-                 "time limit for downloading a snapshot, in seconds");
+                 "time limit for downloading a snapshot, in seconds (default: no limit while it "
+                 "makes progress)");
   }
   bool takes_shard() const override { return true; }
 
@@ -180,7 +181,7 @@ class BackupCommand : public CliCommand {
   std::optional<std::chrono::seconds> max_age_;
   std::optional<std::chrono::seconds> interval_;
   std::optional<std::chrono::seconds> reread_every_;
-  int64_t deadline_s_ = 3600;
+  int64_t deadline_s_ = 0;  // 0: none
   std::optional<std::chrono::seconds> snapshot_every_;
 };
 

@@ -9,6 +9,7 @@
 #include "client/cli/commands/commands.h"
 #include "client/cli/output/json_text.h"
 #include "client/cli/output/progress_line.h"
+#include "client/progress_deadline.h"
 #include "client/transfer/export.h"
 #include "client/transfer/shard_export.h"
 #include "storage/archive/shard_files.h"
@@ -40,7 +41,9 @@ class ExportCommand : public CliCommand {
                "differ if any hash fields have TTLs");
     flags.text("node", &plan_.node,
                "the node to export from, by ID or as host:port (default: the leader)");
-    flags.number("deadline", &deadline_s_, 1, 86'400, "time limit for the export, in seconds");
+    flags.number(
+        "deadline", &deadline_s_, 1, 86'400,
+        "time limit for the export, in seconds (default: no limit while it makes progress)");
   }
   bool takes_shard() const override { return true; }
 
@@ -48,7 +51,7 @@ class ExportCommand : public CliCommand {
           const CommonFlags& common) override {
     started_at_ = Clock::now();
     plan_.nodes = nodes;
-    plan_.deadline = started_at_ + std::chrono::seconds(deadline_s_);
+    plan_.deadline = fixed_deadline(started_at_, std::chrono::seconds(deadline_s_));
     plan_.find_timeout = common.timeout();
     if (format_ != "redis" && format_ != "valkey")
       return report_usage_error(
@@ -194,7 +197,7 @@ class ExportCommand : public CliCommand {
   std::string file_;
   std::string format_ = "redis";
   bool replace_ = false;
-  int64_t deadline_s_ = 3600;
+  int64_t deadline_s_ = 0;  // 0: none
   SnapshotPlan plan_;
   Clock::time_point started_at_;
 };

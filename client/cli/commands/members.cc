@@ -15,6 +15,8 @@ namespace {
 
 using Json = nlohmann::json;
 
+constexpr std::chrono::seconds kChangeStallTimeout{60};
+
 Json json_of(const MembersView& view) {
   Json members = Json::array();
   for (const MemberView& member : view.members) {
@@ -52,13 +54,17 @@ std::string members_table(const MembersView& view) {
 // or one JSON object for programs.
 class ChangeCommand : public CliCommand {
  public:
-  explicit ChangeCommand(int64_t deadline_s = 60) : deadline_s_(deadline_s) {}
+  explicit ChangeCommand(int64_t deadline_s = 0) : deadline_s_(deadline_s) {}
 
   void declare(Flags& flags) override {
     declare_own_flags(flags);
-    flags.number("deadline", &deadline_s_, 1, 86'400,
-                 "how long to wait for the command to complete, in seconds. A change that has "
-                 "already started is not canceled when this time runs out");
+    std::string help =
+        "how long to wait for the command to complete, in seconds. A change that has "
+        "already started is not canceled when this time runs out";
+    if (deadline_s_ == 0)
+      help += fmt::format(" (default: until there has been no progress for {} seconds)",
+                          kChangeStallTimeout.count());
+    flags.number("deadline", &deadline_s_, 1, 86'400, help);
   }
   bool takes_shard() const override { return true; }
 
@@ -70,8 +76,9 @@ class ChangeCommand : public CliCommand {
     const auto notify = [&](const std::string& line) {
       if (!common.json) console.err(line + "\n");
     };
-    ClusterChange change(*shard, Clock::now() + std::chrono::seconds(deadline_s_), notify);
     const auto start = Clock::now();
+    const auto fixed = fixed_deadline(start, std::chrono::seconds(deadline_s_));
+    ClusterChange change(*shard, ProgressDeadline(kChangeStallTimeout, fixed), notify);
     const ClusterChange::Outcome outcome = execute(change);
     if (!outcome) {
       return report_failure(console, common, outcome.error(),
@@ -102,7 +109,7 @@ class ChangeCommand : public CliCommand {
   bool dry_run_ = false;
 
  private:
-  int64_t deadline_s_;
+  int64_t deadline_s_;  // 0: none
   std::string shard_flag_;
 };
 
@@ -206,7 +213,8 @@ class RemoveCommand : public ChangeCommand {
     flags.toggle("dry_run", &dry_run_, "run the checks, without changing anything");
     flags.toggle("missing-ok", &missing_ok_, "succeed even if there is no such member");
     flags.toggle("force", &force_,
-                 "proceed even if too few of the remaining nodes are reachable to form a quorum");
+                 "proceed even if too few of the remaining nodes are reachable to form a quorum, "
+                 "or if one of them is still loading its data");
   }
   ClusterChange::Outcome execute(ClusterChange& change) override {
     if (node_name_.empty() && !missing_ok_)
@@ -246,9 +254,9 @@ class PromoteCommand : public ChangeCommand {
  protected:
   void declare_own_flags(Flags& flags) override {
     flags.required_node_id("id", &id_, "the learner to promote");
-    flags.toggle(
-        "force", &force_,
-        "proceed even if too few voters would be reachable to form a quorum after the promotion");
+    flags.toggle("force", &force_,
+                 "proceed even if too few voters would be reachable to form a quorum after the "
+                 "promotion, or if the learner is still loading its data");
   }
   ClusterChange::Outcome execute(ClusterChange& change) override {
     return change.promote(static_cast<uint64_t>(id_), force_);
@@ -397,9 +405,9 @@ CliCommandSpecs members_commands() {
        "Only needed if the node was added with 'raftkv-cli members add --no_promote'.",
        make_command<PromoteCommand>},
       {"members replace", "replace a member with a new node",
-       "Adds the new node, waits until it is a voter, then removes the old node. If the new node\n"
-       "reuses one of the old node's addresses, the old node is removed first. It is safe to run\n"
-       "the command again.",
+       "Adds the new node, waits until it has loaded the data and is a voter, then removes the\n"
+       "old node. If the new node reuses one of the old node's addresses, the old node is removed\n"
+       "first. It is safe to run the command again.",
        make_command<ReplaceCommand>},
       {"members update", "change the addresses of a member",
        "Run this before starting the node at its new addresses.", make_command<UpdateCommand>},

@@ -38,7 +38,9 @@ class BackupVerifyCommand : public CliCommand {
     flags.argument("from", &from_, "the backup location, as passed to 'raftkv-cli backup --to'");
     flags.number(
         "digest_wait_s", &digest_wait_s_, 0, 86'400,
-        "how long to wait for the cluster to compute a digest after a new snapshot, in seconds");
+        fmt::format("how long to wait for the cluster to compute a digest after a new snapshot, in "
+                    "seconds (default: while the leader is computing it, plus {})",
+                    kDigestArchivingWait.count()));
   }
   bool takes_shard() const override { return true; }
 
@@ -59,9 +61,11 @@ class BackupVerifyCommand : public CliCommand {
   int verify_and_print(const Console& console, const std::vector<Address>& nodes,
                        const CommonFlags& common, const storage::Location& location) {
     const auto notify = [&console](const std::string& text) { console.err(text + "\n"); };
+    std::optional<std::chrono::seconds> digest_wait;
+    if (digest_wait_s_ >= 0) digest_wait.emplace(digest_wait_s_);
     const auto report = verify_backup({.location = location,
                                        .timeout = common.timeout(),
-                                       .digest_wait = std::chrono::seconds(digest_wait_s_),
+                                       .digest_wait = digest_wait,
                                        .notify = notify},
                                       *system_ports(nodes));
     if (!report) return report_error(console, common, report.error().text);
@@ -76,7 +80,7 @@ class BackupVerifyCommand : public CliCommand {
   }
 
   std::string from_;
-  int64_t digest_wait_s_ = 300;
+  int64_t digest_wait_s_ = -1;  // -1: not given
 };
 
 class BackupListCommand : public CliCommand {

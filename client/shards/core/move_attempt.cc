@@ -89,6 +89,10 @@ Result<MoverAction> MoveAttempt::await_cleanup(const MoverObservation& seen) {
   RAFTKV_TRY(seen.result);
   const ShardRecord& target = seen.record(move_.to);
   if (target.cleaning) {
+    if (const int64_t keys = seen.report(move_.to).keys; keys < fewest_keys_) {
+      fewest_keys_ = keys;
+      waiting_since_ = seen.now;
+    }
     MoverAction poll = RAFTKV_TRY(poll_shard(seen, move_.to, waiting_since_, kCleanupWait));
     poll.progress = move_text(move_) + "  waiting for key cleanup";
     return enter(State::kAwaitCleanup, std::move(poll));

@@ -82,6 +82,7 @@ class MoveAttempt {
   bool hopeless_ = false;
   Result<MoverAction> end_;                     // is returned once the link is closed
   std::chrono::milliseconds waiting_since_{0};  // for the cleanup, and later for a short round
+  int64_t fewest_keys_ = INT64_MAX;             // of the target, during the cleanup
   uint64_t least_behind_bytes_ = UINT64_MAX;
   std::chrono::milliseconds gained_at_{0};  // when that last fell
   int pauses_ = 0;

@@ -79,6 +79,7 @@ struct ShardWait {
   std::chrono::milliseconds limit;
   std::string_view missing;
 };
+// The limit counts from when the shard's number of keys last reached a new low.
 inline constexpr ShardWait kCleanupWait{std::chrono::hours(1),
                                         "is still cleaning up keys in slots that it does not own"};
 

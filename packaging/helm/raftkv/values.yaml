@@ -89,7 +89,9 @@ tolerations: []
 priorityClassName: ""
 podAnnotations: {}
 # How long a terminating pod waits for other pods to become ready, if stopping it would break the quorum.
+# The time starts over whenever those pods make progress in loading their data, up to a total of quorumWaitMaxSeconds.
 quorumWaitSeconds: 600
+quorumWaitMaxSeconds: 21600
 
 clusterDomain: cluster.local
 

@@ -110,7 +110,7 @@ raft::NodeId Members::learner_to_promote() {
   for (const raft::PeerStatus& peer : consensus_.status().peers) {
     const Member* member = find(peer.id);
     if (member == nullptr || member->role != MemberRole::kLearner || !member->promote) continue;
-    if (!peer.active || peer.snapshotting) {
+    if (!peer.active || peer.snapshotting || (loaded_ && !loaded_->contains(peer.id))) {
       rounds_.erase(peer.id);
       continue;
     }

@@ -5,7 +5,10 @@
 #include <cstdint>
 #include <expected>
 #include <map>
+#include <optional>
+#include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "server/command/core/host.h"
@@ -45,6 +48,9 @@ class Members {
   // a round lasts no longer than an election timeout, the learner would not delay the others for
   // longer than that as a voter (thesis 4.2.1).
   raft::NodeId learner_to_promote();
+  // Restricts automatic promotion to these members. A node acknowledges entries while it loads, but
+  // it could not lead, and the quorum must not depend on a node that may yet run out of memory.
+  void set_loaded(std::set<raft::NodeId> ids) { loaded_ = std::move(ids); }
   // Forgets the learners' catch-up rounds; the next leader measures its own.
   void stop_leading() { rounds_.clear(); }
 
@@ -69,6 +75,7 @@ class Members {
   bool has_auto_promote_learner_ =
       false;  // there is a learner that is to be promoted automatically
   std::map<raft::NodeId, CatchUpRound> rounds_;
+  std::optional<std::set<raft::NodeId>> loaded_;  // nullopt if the host does not track it
   // Whether the host knows the membership, and whether it was committed then.
   bool host_notified_ = false;
   bool notified_committed_ = false;

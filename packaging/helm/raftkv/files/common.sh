@@ -45,11 +45,11 @@ leader() {
   return 1
 }
 
-# info_of POD: the lines of its INFO raft and INFO keyspace. Fails if it does not answer, or refuses the login.
+# info_of POD: the lines of its INFO about Raft, keys and loading. Fails if it does not answer, or refuses the login.
 info_of() {
   REDISCLI_AUTH="$(head -n 1 "$RAFTKV_PASSWORD_FILE")" timeout 10 redis-cli -h "$1.$PODS_DOMAIN" -p 7001 --user "$RAFTKV_USER" \
     ${RAFTKV_CACERT:+--tls --cacert "$RAFTKV_CACERT"} ${RAFTKV_CERT:+--cert "$RAFTKV_CERT" --key "$RAFTKV_KEY"} \
-    INFO raft keyspace 2>/dev/null | tr -d '\r' | grep -E '^(raft_|db)'
+    INFO raft keyspace persistence 2>/dev/null | tr -d '\r' | grep -E '^(raft_|db|loading_)'
 }
 
 # A key for the purpose $1 that the restore job and the nodes can derive, and nobody else.

@@ -5,13 +5,33 @@
 eval "$(cat /etc/raftkv/cluster.env)"
 
 quorum_needs_this_node() {
-  others="$(count_ready "$POD_NAME")"
-  # With fewer, the quorum is lost anyway; or helm uninstall has deleted the pods' names.
-  [ "$REPLICAS" -ge 3 ] && [ "$others" = $((REPLICAS / 2)) ] && probe "$POD_NAME" /readyz
+  # Pods that are loading still vote, so this one may be serving although no other is ready. Its own probe fails if the
+  # quorum is lost anyway, or if helm uninstall has deleted the pods' names.
+  [ "$REPLICAS" -ge 3 ] && [ "$(count_ready "$POD_NAME")" -le $((REPLICAS / 2)) ] && probe "$POD_NAME" /readyz
 }
 
-end=$(($(date +%s) + QUORUM_WAIT_SECONDS))
-while [ "$(date +%s)" -lt "$end" ] && quorum_needs_this_node; do
+# Prints something that changes while a pod that is not ready loads its data or catches up.
+progress() {
+  first="$(info_of "$POD_NAME" | sed -n 's/^raft_first_index://p')"
+  for pod in $(pods); do
+    if is_ready "$pod" || ! info="$(info_of "$pod")"; then continue; fi
+    echo "$info" | grep -E '^(loading_loaded_bytes|raft_applied_index):'
+    # A follower whose log ends before this one begins is receiving a snapshot, for which INFO has no counter.
+    last="$(echo "$info" | sed -n 's/^raft_last_index://p')"
+    if echo "$info" | grep -q '^raft_leader_id:[1-9]' && [ $((last + 1)) -lt "${first:-0}" ]; then date +%s; fi
+  done
+}
+
+# During an upgrade, this script also runs in pods of an older chart.
+: "${QUORUM_WAIT_MAX_SECONDS:=$QUORUM_WAIT_SECONDS}"
+began="$(date +%s)"
+changed_at="$began" previous=''
+while quorum_needs_this_node; do
+  current="$(progress)"
+  now="$(date +%s)"
+  [ "$current" = "$previous" ] || changed_at="$now"
+  previous="$current"
+  if [ $((now - changed_at)) -ge "$QUORUM_WAIT_SECONDS" ] || [ $((now - began)) -ge "$QUORUM_WAIT_MAX_SECONDS" ]; then break; fi
   echo "Delaying shutdown: this pod is needed for the quorum until the other pods are ready." >/proc/1/fd/1
   sleep 3
 done

@@ -40,7 +40,9 @@ spec:
           maxSkew: 1
           whenUnsatisfiable: {{ eq .Values.spreadOverZones "required" | ternary "DoNotSchedule" "ScheduleAnyway" }}
           labelSelector: {{ toJson $nodes }}
-      terminationGracePeriodSeconds: {{ add .Values.quorumWaitSeconds 45 }}
+      {{- /* helm upgrade --reuse-values ignores the defaults of values that the installed chart lacks. */}}
+      {{- $waitMax := max .Values.quorumWaitSeconds (.Values.quorumWaitMaxSeconds | default 21600) }}
+      terminationGracePeriodSeconds: {{ add $waitMax 45 }}
       containers:
         - name: raftkv
           {{- include "raftkv.container" . | nindent 10 }}
@@ -54,6 +56,7 @@ spec:
             - {name: RAFTKV_NODES, value: "$(POD_NAME).$(PODS_DOMAIN):7001"}
             - {name: LEADER_PRIORITIES, value: {{ join " " .Values.leaderPriorities | quote }}}
             - {name: QUORUM_WAIT_SECONDS, value: "{{ int .Values.quorumWaitSeconds }}"}
+            - {name: QUORUM_WAIT_MAX_SECONDS, value: "{{ $waitMax }}"}
           ports:
             - {name: standalone, containerPort: 6379}
             - {name: cluster, containerPort: 7001}
@@ -61,8 +64,8 @@ spec:
             - {name: peer, containerPort: 17001}
             - {name: http, containerPort: 8001}
           # Opening a large log, or repairing one, may take minutes.
-          startupProbe: {httpGet: {path: /livez, port: http}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 900}
-          livenessProbe: {httpGet: {path: /livez, port: http}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
+          startupProbe: {httpGet: {path: /livez, port: http}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 900, terminationGracePeriodSeconds: 45}
+          livenessProbe: {httpGet: {path: /livez, port: http}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6, terminationGracePeriodSeconds: 45}
           # An election must not take all pods out of the Services.
           readinessProbe: {httpGet: {path: /readyz, port: http}, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 3}
           resources: {{ toJson .Values.resources }}

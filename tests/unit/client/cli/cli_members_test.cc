@@ -3,11 +3,13 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <atomic>
 #include <map>
 #include <memory>
 #include <mutex>
 #include <nlohmann/json.hpp>
 
+#include "client/admin/member_loading.h"
 #include "tests/support/fake_node.h"
 #include "tests/unit/client/cli/cli_harness.h"
 
@@ -16,6 +18,12 @@ namespace {
 
 using ::testing::HasSubstr;
 using Json = nlohmann::json;
+
+Answer one_finding(int id, const std::string& rule, const std::string& what) {
+  return text(fmt::format(
+      "*1\r\n*8\r\n+severity\r\n+warning\r\n+node\r\n:{}\r\n+rule\r\n+{}\r\n+what\r\n+{}", id, rule,
+      what));
+}
 
 // The members of a cluster and its leader. All fake nodes give the same answers.
 class FakeCluster {
@@ -44,6 +52,20 @@ class FakeCluster {
   void promote_after(int looks) { looks_until_promoted_ = looks; }
   // The next change takes effect, but its reply is lost.
   void lose_next_reply() { lose_reply_ = true; }
+  // A node that replies to INFO with `state` three times, and has loaded its data after that.
+  std::unique_ptr<FakeNode> slow_node(int id, const std::string& state) {
+    slow_id_ = id;
+    return std::make_unique<FakeNode>([this, id, state, polls = 0](const Args&) mutable {
+      const std::lock_guard lock(mutex_);
+      if (++polls == 4) changes_.emplace_back("loaded");
+      return bulk(
+          fmt::format("raft_node_id:{}\r\n{}\r\n", id, polls < 4 ? state : "raft_applied_index:7"));
+    });
+  }
+  void put(int id, const std::string& role, const Address& client) {
+    const std::lock_guard lock(mutex_);
+    members_[id] = {role, client.to_string(), "10.0.0.6:17001"};
+  }
   void die(int id) { nodes_.at(id)->die(); }
   std::vector<std::string> changes() {
     const std::lock_guard lock(mutex_);
@@ -72,6 +94,7 @@ class FakeCluster {
   Answer on(int id, const Args& args) {
     const std::lock_guard lock(mutex_);
     if (args[0] == "PING") return text("+PONG");
+    if (args[0] == "RAFT.FINDINGS") return one_finding(slow_id_, "loading", "It is loading.");
     if (args[0] == "INFO")
       return bulk(
           fmt::format("raft_node_id:{}\r\nraft_leader_id:1\r\nraft_applied_index:7\r\n", id));
@@ -128,6 +151,7 @@ class FakeCluster {
 
   std::mutex mutex_;
   std::map<int, Member> members_;
+  std::atomic<int> slow_id_ = 0;
   int leader_ = 1;
   int looks_until_promoted_ = 0;
   bool lose_reply_ = false;
@@ -172,14 +196,14 @@ TEST(CliMembers, AddWaitsUntilTheNodeVotes) {
   FakeCluster cluster(3);
   cluster.promote_after(3);
   const CliRun run = cluster.run(
-      {"members", "add", "--id", "6", "--client", "10.0.0.6:7001", "--peer", "10.0.0.6:17001"});
+      {"members", "add", "--id", "6", "--client", "127.0.0.6:1", "--peer", "10.0.0.6:17001"});
   EXPECT_EQ(run.exit_code, kExitOk) << run.err;
   EXPECT_THAT(run.err,
               ::testing::ContainsRegex("node 6 is catching up as a learner .[4-6] entries behind"));
   EXPECT_THAT(run.out, HasSubstr("node 6 is now a voter"));
   EXPECT_THAT(run.out, HasSubstr("4 voters is no more fault-tolerant than one with 3"));
   EXPECT_EQ(cluster.changes(),
-            (std::vector<std::string>{"RAFT.MEMBERS ADD 6 10.0.0.6:7001 10.0.0.6:17001"}));
+            (std::vector<std::string>{"RAFT.MEMBERS ADD 6 127.0.0.6:1 10.0.0.6:17001"}));
 }
 
 TEST(CliMembers, ProgressIsShownAtMostEveryFiveSeconds) {
@@ -187,7 +211,7 @@ TEST(CliMembers, ProgressIsShownAtMostEveryFiveSeconds) {
   cluster.promote_after(8);
   const auto start = std::chrono::steady_clock::now();
   const CliRun run = cluster.run(
-      {"members", "add", "--id", "6", "--client", "10.0.0.6:7001", "--peer", "10.0.0.6:17001"});
+      {"members", "add", "--id", "6", "--client", "127.0.0.6:1", "--peer", "10.0.0.6:17001"});
   const auto intervals = (std::chrono::steady_clock::now() - start) / std::chrono::seconds(5);
   EXPECT_LE(std::ranges::count(run.err, '\n'), 2 + intervals) << run.err;
 }
@@ -195,7 +219,7 @@ TEST(CliMembers, ProgressIsShownAtMostEveryFiveSeconds) {
 TEST(CliMembers, AddThatNeverCatchesUpEndsAtItsDeadlineAsUnknown) {
   FakeCluster cluster(3);
   cluster.promote_after(1'000'000);
-  const CliRun run = cluster.run({"members", "add", "--id", "6", "--client", "10.0.0.6:7001",
+  const CliRun run = cluster.run({"members", "add", "--id", "6", "--client", "127.0.0.6:1",
                                   "--peer", "10.0.0.6:17001", "--deadline", "1"});
   EXPECT_EQ(run.exit_code, kExitUnknown);
   EXPECT_THAT(run.err, HasSubstr("It is safe to run the command again"));
@@ -206,11 +230,11 @@ TEST(CliMembers, AddThatNeverCatchesUpEndsAtItsDeadlineAsUnknown) {
 TEST(CliMembers, ALearnerIsPromotedByHand) {
   FakeCluster cluster(3);
   EXPECT_EQ(cluster
-                .run({"members", "add", "--id", "6", "--client", "10.0.0.6:7001", "--peer",
+                .run({"members", "add", "--id", "6", "--client", "127.0.0.6:1", "--peer",
                       "10.0.0.6:17001", "--no_promote"})
                 .exit_code,
             kExitOk);
-  EXPECT_EQ(cluster.changes().back(), "RAFT.MEMBERS ADD 6 10.0.0.6:7001 10.0.0.6:17001 NOPROMOTE");
+  EXPECT_EQ(cluster.changes().back(), "RAFT.MEMBERS ADD 6 127.0.0.6:1 10.0.0.6:17001 NOPROMOTE");
   const CliRun run = cluster.run({"members", "promote", "--id", "6", "--json"});
   EXPECT_EQ(run.exit_code, kExitOk) << run.out;
   EXPECT_EQ(Json::parse(run.out)["members"][3]["role"], "voter");
@@ -220,7 +244,7 @@ TEST(CliMembers, AChangeWhoseReplyIsLostIsLookedForBeforeItIsRepeated) {
   FakeCluster cluster(3);
   cluster.lose_next_reply();
   const CliRun run = cluster.run(
-      {"members", "add", "--id", "6", "--client", "10.0.0.6:7001", "--peer", "10.0.0.6:17001"});
+      {"members", "add", "--id", "6", "--client", "127.0.0.6:1", "--peer", "10.0.0.6:17001"});
   EXPECT_EQ(run.exit_code, kExitOk) << run.err;
   EXPECT_EQ(cluster.changes().size(), 1U);
 }
@@ -228,7 +252,7 @@ TEST(CliMembers, AChangeWhoseReplyIsLostIsLookedForBeforeItIsRepeated) {
 TEST(CliMembers, AddOfAnIdThatIsTakenIsRefused) {
   FakeCluster cluster(3);
   const CliRun run = cluster.run(
-      {"members", "add", "--id", "3", "--client", "10.0.0.6:7001", "--peer", "10.0.0.6:17001"});
+      {"members", "add", "--id", "3", "--client", "127.0.0.6:1", "--peer", "10.0.0.6:17001"});
   EXPECT_EQ(run.exit_code, kExitFailed);
   EXPECT_THAT(run.err, HasSubstr("node 3 is already a member"));
   EXPECT_TRUE(cluster.changes().empty());
@@ -248,12 +272,101 @@ TEST(CliMembers, RemoveReportsWhatIsLeftToDo) {
 TEST(CliMembers, ReplaceAddsFirstAndRemovesThen) {
   FakeCluster cluster(3);
   const CliRun run = cluster.run({"members", "replace", "--id", "2", "--new_id", "6", "--client",
-                                  "10.0.0.6:7001", "--peer", "10.0.0.6:17001"});
+                                  "127.0.0.6:1", "--peer", "10.0.0.6:17001"});
   EXPECT_EQ(run.exit_code, kExitOk) << run.err;
   EXPECT_EQ(cluster.changes(),
-            (std::vector<std::string>{"RAFT.MEMBERS ADD 6 10.0.0.6:7001 10.0.0.6:17001",
+            (std::vector<std::string>{"RAFT.MEMBERS ADD 6 127.0.0.6:1 10.0.0.6:17001",
                                       "RAFT.MEMBERS REMOVE 2"}));
   EXPECT_THAT(run.out, HasSubstr("Next: stop node 2"));
+}
+
+// Like release 1.2, the fake leader promotes a learner that is still loading.
+TEST(CliMembers, ReplaceKeepsTheOldNodeUntilTheNewOneHasItsData) {
+  for (const char* state : {"loading:1\r\nraft_applied_index:7", "raft_applied_index:6"}) {
+    FakeCluster cluster(3);
+    const auto node = cluster.slow_node(6, state);
+    const CliRun run =
+        cluster.run({"members", "replace", "--id", "2", "--new_id", "6", "--force", "--client",
+                     node->address().to_string(), "--peer", "10.0.0.6:17001"});
+    EXPECT_EQ(run.exit_code, kExitOk) << run.err;
+    EXPECT_THAT(cluster.changes(),
+                testing::ElementsAre(HasSubstr("ADD"), "loaded", HasSubstr("REMOVE")));
+  }
+}
+
+TEST(CliMembers, RemoveAndPromoteWaitForALoadingNodeUnlessForced) {
+  const auto waits = [](const std::string& role, const Args& command) {
+    FakeCluster cluster(3);
+    const auto node = cluster.slow_node(6, "loading:1");
+    cluster.put(6, role, node->address());
+    EXPECT_EQ(cluster.run(command).exit_code, kExitOk);
+    return cluster.changes().at(0) == "loaded";
+  };
+  EXPECT_TRUE(waits("voter", {"members", "remove", "--id=2"}));
+  EXPECT_FALSE(waits("voter", {"members", "remove", "--id=2", "--force"}));
+  EXPECT_FALSE(waits("voter", {"members", "remove", "--id=6"}));
+  EXPECT_FALSE(waits("learner", {"members", "remove", "--id=2"}));
+  EXPECT_TRUE(waits("learner", {"members", "promote", "--id=6"}));
+  EXPECT_FALSE(waits("learner", {"members", "promote", "--id=6", "--force"}));
+}
+
+// One fake node plays both the leader (n1) and the member (n6).
+class MemberLoading : public testing::Test {
+ protected:
+  // Polls until the member's state is `expected`, because a query may time out on a busy machine.
+  bool extends_deadline(const std::string& info, std::string_view expected) {
+    node_.answer_with([info, findings = findings_](const Args& args) {
+      return args[0] == "INFO" ? bulk("raft_node_id:6\r\n" + info + "\r\n") : findings;
+    });
+    MembersView view;
+    view.answered_at = node_.address();
+    view.leader = 1;
+    view.index = 100;
+    MemberView member;
+    member.id = 6;
+    member.client = client_.to_string();
+    member.lag = 100;
+    const Deadline before = deadline_.at();
+    const Deadline give_up_at = Clock::now() + kPatient.command_timeout;
+    std::string state;
+    while (!state.contains(expected) && Clock::now() < give_up_at)
+      state = poll_loading(view, member, deadline_);
+    EXPECT_THAT(state, HasSubstr(std::string(expected)));
+    return deadline_.at() > before;
+  }
+
+  FakeNode node_{[](const Args&) { return ok(); }};
+  Address client_ = node_.address();
+  Answer findings_ = text("*0");
+  ProgressDeadline deadline_{std::chrono::seconds(60)};
+};
+
+TEST_F(MemberLoading, OnlyProgressExtendsTheDeadline) {
+  const std::string loaded = "loading:1\r\nloading_total_bytes:200\r\nloading_loaded_bytes:";
+  EXPECT_TRUE(extends_deadline(loaded + "50", "loading its data (25%)"));
+  EXPECT_FALSE(extends_deadline(loaded + "50", "(25%)"));
+  EXPECT_FALSE(extends_deadline(loaded + "20", "(10%)")) << "it has crashed and started over";
+  EXPECT_TRUE(extends_deadline(loaded + "60", "(30%)"));
+  EXPECT_TRUE(extends_deadline("raft_applied_index:80", "entry 80 of 100"));
+  EXPECT_FALSE(extends_deadline("raft_applied_index:80", "entry 80 of 100"));
+}
+
+TEST_F(MemberLoading, AnExplicitDeadlineNeverMoves) {
+  deadline_ = ProgressDeadline(std::chrono::seconds(60), Clock::now() + std::chrono::hours(1));
+  EXPECT_FALSE(extends_deadline("raft_applied_index:80", "entry 80 of 100"));
+}
+
+TEST_F(MemberLoading, ATransferIsProgressUnlessItKeepsFailing) {
+  EXPECT_TRUE(extends_deadline("raft_first_index:50", "is receiving a snapshot"));
+  findings_ = one_finding(1, "snapshot", "n1 could not send its snapshot to n6: no room.");
+  EXPECT_FALSE(extends_deadline("raft_first_index:50", "no room"));
+}
+
+TEST_F(MemberLoading, TheLeaderIsAskedAboutAnUnreachableNode) {
+  const ClosedPort closed;
+  client_ = closed.address();
+  findings_ = one_finding(6, "loading", "n6 is loading its data.");
+  EXPECT_FALSE(extends_deadline("", "n6 is loading its data."));
 }
 
 TEST(CliMembers, ReplaceAtTheSameAddressDoesNotAdviseToDeleteTheNewNode) {
@@ -293,7 +406,7 @@ TEST(CliMembers, ARefusedPasswordIsNotTakenForAMissingMajority) {
 TEST(CliMembers, UpdateGivesNewAddresses) {
   FakeCluster cluster(3);
   const CliRun run = cluster.run(
-      {"members", "update", "--id", "3", "--client", "10.0.0.9:7001", "--peer", "10.0.0.9:17001"});
+      {"members", "update", "--id", "3", "--client", "127.0.0.9:1", "--peer", "10.0.0.9:17001"});
   EXPECT_EQ(run.exit_code, kExitOk) << run.err;
   EXPECT_EQ(cluster.changes().size(), 1U);
 }
@@ -301,7 +414,7 @@ TEST(CliMembers, UpdateGivesNewAddresses) {
 TEST(CliMembers, WhatTheServerRefusesIsReported) {
   FakeCluster cluster(3);
   cluster.run(
-      {"members", "add", "--id", "9", "--client", "10.0.0.9:7001", "--peer", "10.0.0.9:17001"});
+      {"members", "add", "--id", "9", "--client", "127.0.0.9:1", "--peer", "10.0.0.9:17001"});
   const CliRun run = cluster.run({"members", "remove", "--id", "9"});
   EXPECT_EQ(run.exit_code, kExitFailed);
   EXPECT_THAT(run.err, HasSubstr("request refused: ERR with node 9 removed"));

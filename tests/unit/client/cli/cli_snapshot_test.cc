@@ -12,6 +12,7 @@
 #include <nlohmann/json.hpp>
 #include <sstream>
 
+#include "client/admin/snapshot.h"
 #include "tests/support/fake_node.h"
 #include "tests/unit/client/cli/cli_harness.h"
 #include "tests/unit/storage/snapshot/rdb_kit.h"
@@ -109,6 +110,29 @@ class SnapshotNode {
   std::atomic<int> leader_;
   FakeNode node_;
 };
+
+// SAVE takes longer than the stall timeout, and ends with an error that shows that it was awaited.
+std::string outcome_of_slow_save(int keys_per_poll, std::optional<Deadline> deadline) {
+  const FakeNode node([keys_per_poll, saved = 0](const Args& args) mutable {
+    if (args[0] == "SAVE")
+      return Answer{.bytes = "-ERR awaited\r\n", .delay = std::chrono::milliseconds(1500)};
+    return bulk(fmt::format("raft_node_id:1\r\ncurrent_save_keys_processed:{}\r\n",
+                            saved += keys_per_poll));
+  });
+  const auto taken = take_snapshot({.nodes = {},
+                                    .node = node.address().to_string(),
+                                    .deadline = deadline,
+                                    .stall_timeout = std::chrono::milliseconds(800)},
+                                   {});
+  return taken ? "" : taken.error().text;
+}
+
+TEST(SlowSave, IsAwaitedWhileItProgressesUnlessThereIsADeadline) {
+  EXPECT_THAT(outcome_of_slow_save(1, std::nullopt), HasSubstr("awaited"));
+  EXPECT_THAT(outcome_of_slow_save(0, std::nullopt), HasSubstr("timed out"));
+  EXPECT_THAT(outcome_of_slow_save(1, Clock::now() + std::chrono::milliseconds(500)),
+              HasSubstr("timed out"));
+}
 
 std::string contents(const std::string& path) {
   std::ostringstream bytes;

@@ -103,6 +103,19 @@ TEST_F(SlotMover, BeginsTheImportOnlyAfterTheCleanup) {
   EXPECT_THAT(all("read 2")[2].progress, HasSubstr("waiting for key cleanup"));
 }
 
+TEST_F(SlotMover, WaitsForTheCleanupWhileKeysAreBeingDeleted) {
+  record(2).cleaning = true;
+  shards.at(2).keys = 10;
+  on["read 2"] = [this] {
+    if (!record(2).cleaning) return Result<>();
+    seen.now += kCleanupWait.limit / 2;
+    record(2).cleaning = --shards.at(2).keys > 0;
+    return Result<>();
+  };
+  EXPECT_EQ(move(), "done");
+  EXPECT_EQ(count("FENCE 1"), 1U) << "an attempt has timed out";
+}
+
 TEST_F(SlotMover, CopiesNothingIfTheMoveWouldSplitTheRangeOfARule) {
   shards[1].change_rules = {{.stream = "changes", .slots = {99, 100}}};
   EXPECT_THAT(move(), HasSubstr("'changes' covers slots 99-100, which can only move together"));

@@ -238,6 +238,23 @@ TEST(Findings, AWarningAlsoSaysWhoLeadsAndWhetherANodeMayBeTakenDown) {
   EXPECT_THAT(first(cluster).what, HasSubstr("One node can be stopped safely."));
 }
 
+TEST(Findings, NoNodeMayBeStoppedWhileAFutureVoterCatchesUp) {
+  ClusterStatus cluster = cluster_of(4);
+  cluster.members[3].role = MemberRole::kLearner;
+  cluster.members[3].awaits_promotion = true;
+  EXPECT_THAT(first(cluster).what, HasSubstr("Do not stop any node."));
+}
+
+TEST(Findings, AMemberHasLoadedOnlyOnceItHasReplayedTheLog) {
+  ClusterStatus cluster = cluster_of(5);
+  for (MemberStatus& member : cluster.members) member.report->applied = 7;
+  cluster.members[1].report.reset();
+  cluster.members[2].report->applied = 0;
+  cluster.members[3].report->loading = true;
+  cluster.members[4].behind_s = 60;
+  EXPECT_EQ(loaded_members(cluster), std::set<uint64_t>{1});
+}
+
 TEST(Findings, LearnersDoNotCount) {
   ClusterStatus cluster = cluster_of(4);
   cluster.members[3].role = MemberRole::kLearner;
