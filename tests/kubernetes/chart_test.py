@@ -219,7 +219,7 @@ class ChartTest(unittest.TestCase):
 
     def follow_page(self, heading, replacements=None, check=True):
         (commands,) = blocks_of("kubernetes.md", heading)
-        commands = filled(commands, {"./raftkv-*.tgz": CHART, "--timeout 1h": f"--timeout {PATIENCE_S}s", **(replacements or {})})
+        commands = filled(commands, {"./raftkv-*.tgz": CHART, "--timeout 24h": f"--timeout {PATIENCE_S}s", **(replacements or {})})
         return run("bash", "-eo", "pipefail", "-c", f"cd {self.home}\n{commands}", check=check)
 
     def members(self):
@@ -556,7 +556,7 @@ class Shards(ShardedChartTest):
         self.writer.acknowledged = [(number, moment) for number, moment in self.writer.acknowledged if moment < promised]
 
     def test_shards_are_added_healed_restored_and_removed(self):
-        grow, shrink = (filled(block, {"./raftkv-*.tgz": CHART, "1h": f"{PATIENCE_S}s"}) for block in blocks_of("kubernetes.md", "Shards"))
+        grow, shrink = (filled(block, {"./raftkv-*.tgz": CHART, "24h": f"{PATIENCE_S}s"}) for block in blocks_of("kubernetes.md", "Shards"))
         before = node_pods()
         run("bash", "-ec", grow)
         self.check("three shards")

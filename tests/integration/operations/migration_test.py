@@ -229,6 +229,14 @@ class Migrations(MigrationTestCase):
         self.assertRegex(theirs.call("INCR", "n"), "^READONLY")
         self.assertEqual(theirs.pipeline([("REPLICAOF", "NO", "ONE"), ("INCR", "n")]), ["OK", 3])
 
+    @pytest.mark.long
+    @pytest.mark.timing
+    def test_reverse_waits_while_the_source_loads(self):
+        theirs = self.start_source("key-load-delay 20000\nloading-process-events-interval-bytes 1024\n")
+        theirs.pipeline([("SET", key, os.urandom(1024)) for key in range(400)])
+        self.migrate().wait_following()
+        self.assertIn("is now a replica", self.cut_over("--reverse", "--patience_s=4"))
+
     def test_keys_are_copied_again_if_the_source_cannot_continue(self):
         self.cluster = self.enterContext(Cluster(1))  # without the flushes of setUp() in its events
         theirs = self.start_source("repl-backlog-size 16384\n")

@@ -8,7 +8,11 @@ import socket
 import subprocess
 import sys
 import tempfile
+import time
 import unittest
+from pathlib import Path
+
+import pytest
 
 from tests.harness.cluster import BUILD_DIR, CLI, HOST, SCRIPTS, SENTINEL_OFFSET, SERVER, SINGLE_OFFSET, patience
 from tests.harness.cluster import Cluster, die_with_parent, free_port_base, timeout_flags, until
@@ -36,14 +40,14 @@ class Scripts(unittest.TestCase):
         self.dir = os.path.join(self.folder.name, "run")
         self.port = free_port_base(5)
 
-    def script(self, name, *args, seconds=60, user=None):
+    def script(self, name, *args, seconds=60, user=None, **variables):
         result = subprocess.run(
             [os.path.join(SCRIPTS, name), *map(str, args)],
             capture_output=True,
             text=True,
             stdin=subprocess.DEVNULL,
             timeout=patience(seconds),
-            env={**os.environ, "RAFTKV_BUILD_DIR": BUILD_DIR, "RAFTKV_START_TIMEOUT": str(round(patience(30)))},
+            env={**os.environ, "RAFTKV_BUILD_DIR": BUILD_DIR, "RAFTKV_START_TIMEOUT": str(round(patience(30))), **variables},
             user=user,
         )
         return result.returncode, result.stdout, result.stderr
@@ -188,6 +192,28 @@ class Scripts(unittest.TestCase):
                 out.write(f"# requirepass = old\n{line}\n")
             code, out, err = self.start("--nodes", 1, "--", f"--config={config}")
             self.assertEqual((code, err), (0, ""), out)
+            self.assertEqual(self.stop()[0], 0)
+
+    @pytest.mark.long
+    @pytest.mark.timing
+    def test_a_load_may_outlast_the_timeout(self):
+        self.assertEqual(self.start("--nodes", 1)[0], 0)
+        with Connection((HOST, self.port)) as client:
+            for first in range(0, 100_000, 1000):
+                self.assertEqual(set(client.pipeline([("SET", first + i, os.urandom(50)) for i in range(1000)])), {"OK"})
+            self.assertEqual(client.call("SAVE"), "OK")
+        (snapshot,) = Path(self.dir, "n1/data/snapshots").glob("*.rdb")
+        slow = Path(self.folder.name, "raftkv-server")
+        slow.write_text(f'#!/bin/sh\nexec strace -D -f -o /dev/null -P "{snapshot}" -e inject=read,pread64:delay_enter=400ms "{SERVER}" "$@"')
+        slow.chmod(0o755)
+        slow.with_name("raftkv-cli").symlink_to(CLI)
+        for command in (("rolling_restart.sh", "--timeout", 4), ("start_cluster.sh",)):
+            began = time.monotonic()
+            code, out, err = self.script(*command, "--dir", self.dir, RAFTKV_BUILD_DIR=self.folder.name, RAFTKV_START_TIMEOUT="4")
+            self.assertEqual((code, err), (0, ""), out)
+            self.assertGreater(time.monotonic() - began, 6)
+            with Connection((HOST, self.port)) as client:
+                self.assertEqual(client.call("DBSIZE"), 100_000)
             self.assertEqual(self.stop()[0], 0)
 
     def test_the_flags_of_a_rolling_restart_are_not_lost_in_silence(self):
