@@ -146,10 +146,10 @@ int make_new_cluster(const raftkv::server::Config& config) {
 // Runs --set_data_aside. A file that is to replace the data is verified first.
 int set_data_aside(const raftkv::server::Config& config) {
   if (const std::string file = raftkv::server::staged_dump(config.data_dir); !file.empty()) {
-    const auto checked = raftkv::server::check_dump({.file = file,
-                                                     .data_dir = config.data_dir,
-                                                     .databases = config.replica.databases,
-                                                     .shard = config.replica.shard});
+    const auto checked = raftkv::server::check_dump_values({.file = file,
+                                                            .data_dir = config.data_dir,
+                                                            .databases = config.replica.databases,
+                                                            .shard = config.replica.shard});
     if (!checked) return fail(checked.error().text);
   }
   const auto folder = raftkv::storage::set_aside(config.data_dir);

@@ -125,7 +125,7 @@ add_subdirectory(fuzz)
 
 # The programs that the Python tests start.
 add_custom_target(cluster_programs)
-add_dependencies(cluster_programs raftkv-server raftkv-cli chaos_clock chaos_disk chaos_proxy chaos_redirect)
+add_dependencies(cluster_programs raftkv-server raftkv-cli chaos_clock chaos_disk chaos_proxy chaos_read chaos_redirect)
 add_dependencies(quick_tests cluster_programs raftkv-sim)
 add_custom_target(python_test_programs)
 add_dependencies(python_test_programs cluster_programs raftkv-server-next raftkv-cli-next raftkv-check rdb_tool

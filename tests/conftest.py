@@ -95,6 +95,10 @@ def pytest_runtest_setup(item):
         item.runtest = functools.partial(pytest.fail, mistake, pytrace=False)
     tolerance.longer_waits = not item.get_closest_marker("timing")
     tolerance.long_timeouts = tier(item) in ("quick", "ci") and not item.get_closest_marker("production_timeouts")
+    # On a busy machine, any start may be slow enough for LOADING. Clients wait instead, unless the case removes this.
+    os.environ.pop("RAFTKV_TEST_LOADING_DELAY_MS", None)
+    if tolerance.longer_waits:
+        os.environ["RAFTKV_TEST_LOADING_DELAY_MS"] = "600000"
 
 
 @pytest.fixture(scope="class", autouse=True)

@@ -65,6 +65,7 @@ class HttpServer {
   bool answer(const Answer& answer);
 
   uint16_t port() const { return listener_.port(); }
+  const ListeningSocket& socket() const { return listener_; }
 
  private:
   class Connection;

@@ -561,9 +561,7 @@ Result<> ListeningSocket::open(uv_loop_t* loop, const ListenRequest& request,
     port_->acceptor = std::make_unique<TlsAcceptor>(loop, *request.tls, request.purpose, offer);
     ++port_->handles;
   }
-  const bool ipv6_only = request.ipv6_only && address.ss_family == AF_INET6;
-  int error =
-      uv_tcp_bind(&port_->tcp, as_generic_sockaddr(address), ipv6_only ? UV_TCP_IPV6ONLY : 0);
+  int error = port_->bind(request, address);
   if (error == 0) error = port_->listen(request.backlog);
   if (error == 0) return {};
   close([] {});
@@ -602,7 +600,17 @@ ListeningSocket::Port::Port(ListeningSocket& socket, uv_loop_t* loop,
 
 ListeningSocket::Port::~Port() = default;
 
-int ListeningSocket::Port::listen(int backlog) {
+int ListeningSocket::Port::bind(const ListenRequest& request, const sockaddr_storage& address) {
+  if (request.shared_socket >= 0) {
+    const int duplicate = fcntl(request.shared_socket, F_DUPFD_CLOEXEC, 0);
+    return duplicate < 0 ? uv_translate_sys_error(errno) : uv_tcp_open(&tcp, duplicate);
+  }
+  const bool ipv6_only = request.ipv6_only && address.ss_family == AF_INET6;
+  return uv_tcp_bind(&tcp, as_generic_sockaddr(address), ipv6_only ? UV_TCP_IPV6ONLY : 0);
+}
+
+int ListeningSocket::Port::listen(int queue_length) {
+  backlog = queue_length;
   return uv_listen(
       reinterpret_cast<uv_stream_t*>(&tcp), backlog,
       [](uv_stream_t* handle, int status) { static_cast<Port*>(handle->data)->offer(status); });
@@ -660,6 +668,18 @@ void ListeningSocket::close(std::function<void()> closed) {
 
 void ListeningSocket::Port::on_handle_closed() {
   if (--handles == 0) std::unique_ptr<Port>(this)->closed();
+}
+
+ListenRequest ListeningSocket::share() const {
+  RAFTKV_CHECK(is_open(), "a closed listening socket was shared");
+  ListenRequest request{.host = "*",
+                        .port = port(),
+                        .purpose = "clients",
+                        .flag = "the limit on open files",
+                        .backlog = port_->backlog,
+                        .plaintext = port_->tls == nullptr};
+  uv_fileno(reinterpret_cast<const uv_handle_t*>(&port_->tcp), &request.shared_socket);
+  return request;
 }
 
 uint16_t ListeningSocket::port() const {

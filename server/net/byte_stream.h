@@ -202,6 +202,9 @@ class ListeningSocket {
   void close(std::function<void()> closed);
   bool is_open() const { return port_ != nullptr; }
   uint16_t port() const;  // 0 if it is not open, or a unix socket
+  // Returns a request with which another loop can accept connections from this socket, which must
+  // stay open meanwhile. The caller sets `tls`, because a policy belongs to one thread.
+  ListenRequest share() const;
 
  private:
   friend class ByteStream;
@@ -210,7 +213,8 @@ class ListeningSocket {
   struct Port {
     Port(ListeningSocket& socket, uv_loop_t* loop, std::function<void(int)> on_each);
     ~Port();
-    int listen(int backlog);
+    int bind(const ListenRequest& request, const sockaddr_storage& address);
+    int listen(int queue_length);
     void offer(int status);
     void pass_on();
     void accept_more();
@@ -228,6 +232,7 @@ class ListeningSocket {
     std::function<void(int)> on_connection;
     std::function<void()> closed;
     std::string file;  // of a unix socket
+    int backlog = 0;
   };
   std::unique_ptr<Port> port_;
 };

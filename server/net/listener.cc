@@ -127,7 +127,8 @@ class ClientListener::Impl {
   ConnectionContext& context() { return context_; }
   const std::map<uint64_t, std::unique_ptr<ClientConnection>>& clients() const { return clients_; }
   TlsPolicy& tls() { return tls_; }
-  uint16_t port() const { return listener_.port(); }
+  const ListeningSocket& socket() const { return listener_; }
+  const ListeningSocket& second_socket() const { return second_listener_; }
 
  private:
   void accept(ListeningSocket& listener, const OpenSession& open_session, int status);
@@ -650,7 +651,13 @@ TlsPolicy& ClientListener::tls() {
   return impl_->tls();
 }
 uint16_t ClientListener::port() const {
-  return impl_->port();
+  return socket().port();
+}
+const ListeningSocket& ClientListener::socket() const {
+  return impl_->socket();
+}
+const ListeningSocket& ClientListener::second_socket() const {
+  return impl_->second_socket();
 }
 size_t ClientListener::size() const {
   return impl_->clients().size();

@@ -104,6 +104,8 @@ class ClientListener {
   ClientOptions& options();  // CONFIG SET changes limits in place
   TlsPolicy& tls();          // of this port and the other ports for clients
   uint16_t port() const;     // the port that it listens on
+  const ListeningSocket& socket() const;
+  const ListeningSocket& second_socket() const;
   size_t size() const;
   ClientBuffers buffers() const;
   void for_each(const std::function<void(const ClientState&)>& visit) const;  // by ascending id

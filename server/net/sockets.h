@@ -53,6 +53,7 @@ struct ListenRequest {
   TlsPolicy* tls = nullptr;  // null: plain text only
   bool ipv6_only = false;    // an IPv6 socket does not accept IPv4 connections
   bool plaintext = false;    // `tls` does not apply: Redis's `port` beside a `tls-port`
+  int shared_socket = -1;    // see ListeningSocket::share()
 };
 
 // The address to listen on. Resolving a name blocks. The error is one line for the operator.

@@ -122,6 +122,14 @@ Result<> Authentication::reload_passwords(bool settings_accepted) {
   return {};
 }
 
+acl::Accounts Authentication::accounts_at_start(bool has_log) const {
+  acl::Users users;
+  const auto read =
+      read_users_at_start(config_.data_dir, config_.acl_file, config_.given.redis().users, users);
+  const bool locked = !read || (has_log && read->file == UsersFile::kMissing);
+  return {users.in_force(), passwords_, locked};
+}
+
 Result<> Authentication::start_users(Host& host) {
   auto read = RAFTKV_TRY(read_users_at_start(
       config_.data_dir, config_.acl_file, config_.given.redis().users, replica_->state().users()));

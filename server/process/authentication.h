@@ -42,6 +42,9 @@ class Authentication {
 
   // Checks the ACL file, and reads the passwords.
   Result<> read_client_files();
+  // The accounts in the node's files, for use until start_users(), which also reports any errors.
+  // `has_log`: the node has run before, so a missing users file has been lost.
+  acl::Accounts accounts_at_start(bool has_log) const;
   // Call this once the replica exists. `host` must live until the loop ends.
   Result<> start_users(Host& host);
   // For SIGHUP. After an error the previous passwords stay in effect.

@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "server/command/core/version.h"
 #include "server/replica/format/side_message.h"
 #include "server/sentinel/sentinel_session.h"
 #include "server/session/session.h"
@@ -64,18 +65,6 @@ Result<> ClientPorts::bind_client_port(Host& host) {
   return listener_->start();
 }
 
-Result<> ClientPorts::probe_redis_ports() {
-  ListeningSocket probe;
-  for (const ListenRequest& request : config_.redis.listeners) {
-    RAFTKV_TRY(probe.open(loop_, request, [](int) {}));
-    probe.close([] {});
-  }
-  if (config_.unix_socket.empty()) return {};
-  RAFTKV_TRY(probe.open_unix(loop_, config_.unix_socket, 0, 1, [](int) {}));
-  probe.close([] {});
-  return {};
-}
-
 Result<> ClientPorts::bind_other_ports(Host& host, const BindHosts& hosts) {
   standalone_ = std::make_unique<StandalonePort>(loop_, *listener_, peers_.transport(),
                                                  config_.replica.raft.election_timeout_us / 1000);
@@ -87,6 +76,7 @@ Result<> ClientPorts::bind_other_ports(Host& host, const BindHosts& hosts) {
   if (!default_port && config_.redis.only_standalone && !standalone_->listens())
     return default_port;
   if (!default_port) LOG(WARNING) << default_port.error() << ". Continuing without this port";
+  loading_replies_from_us_ = host.node.started_monotonic_us() + loading_reply_delay_us();
   write_address_file(config_);
   owes_ready_line_ = default_port && standalone_->listens();
   return {};
@@ -99,6 +89,17 @@ Result<> ClientPorts::listen_on_all(const std::vector<ListenRequest>& requests) 
               << format_host_port(request.host, request.port);
   }
   return {};
+}
+
+std::vector<LoadingPort> ClientPorts::share_ports() const {
+  std::vector<LoadingPort> ports;
+  const auto add = [&ports](const ListeningSocket& socket, std::string_view mode) {
+    if (socket.is_open()) ports.push_back({socket.share(), mode});
+  };
+  add(listener_->socket(), kClusterMode);
+  add(listener_->second_socket(), kSentinelMode);
+  for (const ListeningSocket& socket : standalone_->sockets()) add(socket, kStandaloneMode);
+  return ports;
 }
 
 void ClientPorts::announce_ready() {
@@ -151,13 +152,22 @@ void ClientPorts::stop(const std::function<void()>& done) {
   standalone_->stop(config_.shutdown_grace_ms, one_done);
 }
 
-void ClientPorts::propagate_leader_change() {
-  const StandalonePort::Leader leader = current_leader();
+StandalonePort::Leader ClientPorts::choose_standalone_server(const StandalonePort::Leader& leader) {
   // With several shards each node serves that port itself, as a client port (Session::open()). So
   // cluster clients get the map of slots there, even if this shard has no leader.
-  const bool is_seed = replica_->state().shard().checks_slots();
-  standalone_->follow(is_seed ? StandalonePort::Leader{.id = config_.node_id, .here = true}
-                              : leader);
+  if (replica_->state().shard().checks_slots()) return {.id = config_.node_id, .here = true};
+  // During a later failover, clients had better wait for the next leader than get LOADING.
+  if (leader.id != 0) loading_replies_from_us_ = UINT64_MAX;
+  serves_provisionally_ = replica_->monotonic_us() >= loading_replies_from_us_ &&
+                          (replica_->dataset().loading() ||
+                           (serves_provisionally_ && replica_->consensus().is_sole_voter()));
+  if (!serves_provisionally_) return leader;
+  return {.id = config_.node_id, .here = true, .provisional = true};
+}
+
+void ClientPorts::propagate_leader_change() {
+  const StandalonePort::Leader leader = current_leader();
+  standalone_->follow(choose_standalone_server(leader));
   standalone_->reset_silent_links([this](uint64_t node) {
     return replica_->consensus().silent_us(node).transform([](uint64_t us) { return us / 1000; });
   });

@@ -11,6 +11,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/error.h"
 #include "server/command/core/host.h"
@@ -18,6 +19,7 @@
 #include "server/process/bind_hosts.h"
 #include "server/process/loop/peer_loop.h"
 #include "server/process/peer_network.h"
+#include "server/process/startup/loading_responder.h"
 #include "server/proxy/standalone_port.h"
 #include "server/replica/replica_views.h"
 #include "server/sentinel/sentinel.h"
@@ -35,10 +37,10 @@ class ClientPorts final : public ClientRegistry {
   void add_peer_callbacks(PeerOptions& options);
   // `host` must outlive the sessions. The errors are one line for the operator.
   Result<> bind_client_port(Host& host);
-  // Fails if the `port`, `tls-port` or `unixsocket` that was given cannot be bound.
-  Result<> probe_redis_ports();
   // Call this after the peer transport has started.
   Result<> bind_other_ports(Host& host, const BindHosts& hosts);
+  // Call this after all ports are bound.
+  std::vector<LoadingPort> share_ports() const;
   // Holds all connections at a safe point from now on, in preparation for stop().
   void hold_for_shutdown();
   // True once a leadership transfer or hold_for_shutdown() need not wait for any more clients.
@@ -87,6 +89,7 @@ class ClientPorts final : public ClientRegistry {
   Result<> bind_sentinel_port(Host& host, const std::string& listen_host);
   Result<> listen_on_all(const std::vector<ListenRequest>& requests);
   StandalonePort::Leader current_leader() const;
+  StandalonePort::Leader choose_standalone_server(const StandalonePort::Leader& leader);
 
   const Config& config_;
   uv_loop_t* const loop_;
@@ -100,6 +103,8 @@ class ClientPorts final : public ClientRegistry {
   std::optional<Hold> hold_;
   bool dismissing_ = false;      // clients of a node that is leaving have yet to reach a safe point
   bool serves_proxied_ = false;  // under the consensus lock: as of the last turn
+  uint64_t loading_replies_from_us_ = 0;  // UINT64_MAX once a leader has been known
+  bool serves_provisionally_ = false;
   bool owes_ready_line_ = false;
   int draining_ports_ = 0;  // after stop(): those that still have connections
 };

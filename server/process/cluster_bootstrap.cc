@@ -6,10 +6,8 @@
 
 #include <functional>
 #include <mutex>
-#include <thread>
 #include <utility>
 
-#include "server/command/info/process_memory.h"
 #include "server/process/loop/system_clocks.h"
 #include "server/process/node_storage.h"
 #include "server/process/restart_process.h"
@@ -42,14 +40,13 @@ std::string awaited_founders_text(const std::vector<PeerLinkStatus>& links) {
 
 ClusterBootstrap::ClusterBootstrap(const Config& config, PeerLoop& peer_loop,
                                    const ReplicaSlot& replica, DataDirectory& directory,
-                                   const PeerNetwork& peers, StatusService& status,
-                                   EventReporter& events, ProcessStatus& process)
+                                   const PeerNetwork& peers, EventReporter& events,
+                                   ProcessStatus& process)
     : config_(config),
       peer_loop_(peer_loop),
       replica_(replica),
       directory_(directory),
       peers_(peers),
-      status_(status),
       events_(events),
       process_(process) {}
 
@@ -71,16 +68,15 @@ Result<> ClusterBootstrap::check_redis_files() const {
                                                            : Result<>();
 }
 
-Result<> ClusterBootstrap::import_dump(const std::function<Result<>()>& check_redis_has_stopped) {
-  const ImportRdbOptions options = import_options();
-  std::jthread health_checks;
-  const auto on_import = [&] { health_checks = status_.serve_during_import(); };
-  // A Redis that is still running writes its final dump later.
-  if (config_.redis.adopts_data) RAFTKV_TRY(check_redis_has_stopped());
+Result<> ClusterBootstrap::import_dump(std::shared_ptr<LoadMeter> meter,
+                                       std::function<void(storage::LoadedSnapshot)> on_imported) {
+  ImportRdbOptions options = import_options();
+  options.meter = std::move(meter);
+  options.on_imported = std::move(on_imported);
   if (!options.file.empty()) {
-    on_import();
+    options.meter->report("preparing the import", 0, 0);
   } else if (config_.redis.keeps_files) {
-    RAFTKV_TRY(adopt_redis_data(config_, options, on_import));
+    RAFTKV_TRY(adopt_redis_data(config_, options));
   } else {
     explain_native_start(config_);
   }
@@ -88,9 +84,7 @@ Result<> ClusterBootstrap::import_dump(const std::function<Result<>()>& check_re
   const auto report = RAFTKV_TRY(import_rdb(options));
   remove_imported_dump(config_.data_dir);
   if (config_.redis.keeps_files && !options.file.empty())
-    RAFTKV_TRY(adopt_redis_data(config_, options, [] {}));
-  // Another thread loads the snapshot, and would not reuse the memory that the import has freed.
-  if (report.keys != 0) release_free_memory();
+    RAFTKV_TRY(adopt_redis_data(config_, options));
   if (report.ignored && config_.named() && !report.has_cluster) {
     check_dump_for_founding(options);
   } else if (report.ignored) {

@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <string>
 #include <vector>
 
@@ -15,7 +16,6 @@
 #include "server/process/loop/event_reporter.h"
 #include "server/process/loop/peer_loop.h"
 #include "server/process/peer_network.h"
-#include "server/process/status_service.h"
 #include "server/recovery/import_rdb.h"
 #include "server/replica/replica_views.h"
 #include "server/settings/config.h"
@@ -26,13 +26,14 @@ class ClusterBootstrap {
  public:
   // The references must outlive this object.
   ClusterBootstrap(const Config& config, PeerLoop& peer_loop, const ReplicaSlot& replica,
-                   DataDirectory& directory, const PeerNetwork& peers, StatusService& status,
-                   EventReporter& events, ProcessStatus& process);
+                   DataDirectory& directory, const PeerNetwork& peers, EventReporter& events,
+                   ProcessStatus& process);
 
   // Call this before the data directory is opened. Blocks until the file in --import_rdb is read.
-  // Without such a file it imports the data of a Redis that this node replaces, provided that
-  // `check_redis_has_stopped` succeeds. The error is one line for the operator.
-  Result<> import_dump(const std::function<Result<>()>& check_redis_has_stopped);
+  // Without such a file it imports the data of a Redis that this node replaces. The error is one
+  // line for the operator. ImportRdbOptions describes the arguments.
+  Result<> import_dump(std::shared_ptr<LoadMeter> meter,
+                       std::function<void(storage::LoadedSnapshot)> on_imported);
   // Fails if import_dump() would refuse Redis's files. Blocks, and changes nothing.
   Result<> check_redis_files() const;
   // The digest of --import_rdb on a named node without an id. An error only prevents founding a
@@ -61,7 +62,6 @@ class ClusterBootstrap {
   const ReplicaSlot& replica_;
   DataDirectory& directory_;
   const PeerNetwork& peers_;
-  StatusService& status_;
   EventReporter& events_;
   ProcessStatus& process_;
 

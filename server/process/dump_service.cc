@@ -254,6 +254,7 @@ Result<> DumpService::convert(const storage::SnapshotFile& snapshot, const std::
                                   [&](std::string_view piece) -> Result<> {
                                     if (cancelled_) return wrong("the node is stopping");
                                     RAFTKV_TRY(check_room(piece.size()));
+                                    bytes_written_ += piece.size();
                                     return write(piece);
                                   });
 }

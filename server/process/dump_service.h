@@ -44,6 +44,7 @@ class DumpService final : public RedisDump {
   void begin_shutdown(bool may_save);
   // After begin_shutdown(): nothing until the files are written.
   std::optional<Result<>> shutdown_outcome() const;
+  uint64_t bytes_written() const { return bytes_written_; }  // to all files so far
 
   uint64_t request() override;
   std::optional<Result<>> outcome(uint64_t request) const override;
@@ -98,6 +99,7 @@ class DumpService final : public RedisDump {
   RedisFiles files_;  // belongs to the thread pool while busy_
   bool busy_ = false;
   std::atomic<bool> cancelled_ = false;
+  mutable std::atomic<uint64_t> bytes_written_ = 0;
 
   std::optional<Upkeep> upkeep_;  // the last one that was attempted
   std::string upkeep_error_;

@@ -14,9 +14,6 @@ namespace {
 constexpr uint64_t kQuietUs = 50'000;
 // How long a node that stops waits for the other members to acknowledge its published messages.
 constexpr uint64_t kPublishAckTimeoutUs = 1'000'000;
-// The longest wait for the snapshot at shutdown. Service managers kill a process that has not
-// exited after 15 to 30 seconds.
-constexpr uint64_t kSaveTimeoutUs = 10'000'000;
 // How much longer than two election timeouts a leadership transfer may take on slow disks.
 constexpr uint64_t kSlowTransferUs = 4'000'000;
 
@@ -46,7 +43,6 @@ void GracefulShutdown::request(bool may_save) {
 }
 
 uint64_t GracefulShutdown::deadline_us() const {
-  if (phase_ == Phase::kSaving) return save_deadline_us_;
   if (phase_ == Phase::kRedirecting) return quiet_since_us_ + kQuietUs;
   if (phase_ == Phase::kAwaitingAcks) return acks_deadline_us_;
   return UINT64_MAX;
@@ -65,10 +61,27 @@ void GracefulShutdown::begin_saving() {
   LOG(INFO) << "taking a snapshot to avoid a long log replay at the next startup; send the signal "
                "again to skip the snapshot";
   save_.emplace(*std::move(save));
-  save_deadline_us_ = monotonic_clock_us() + kSaveTimeoutUs;
+  save_wait_.emplace(monotonic_clock_us(), /*extensible=*/service_manager_.present());
   dataset.lift_snapshot_limit();
   replica_->leadership().transfer(0);  // the snapshot would delay a leader's clients
   turns_.request_turn();
+}
+
+bool GracefulShutdown::waits_for_snapshot() {
+  const SnapshotManager& snapshots = replica_->dataset().snapshots();
+  // A snapshot that was already in progress may be enough, although it lacks the last writes.
+  if (!save_ || !may_save_ || !snapshots.replay_is_long(replica_->state()) ||
+      save_->over(*replica_))
+    return false;
+  const SnapshotStatus& status = snapshots.status();
+  const bool waits = save_wait_->is_worthwhile(
+      {status.keys_done, status.keys_total, snapshots.bytes_written()}, monotonic_clock_us());
+  LOG_IF(INFO, !waits) << "not waiting for the snapshot, because it would take too long";
+  return waits;
+}
+
+uint64_t GracefulShutdown::progress() const {
+  return replica_->dataset().snapshots().bytes_written() + (dumps_ ? dumps_->bytes_written() : 0);
 }
 
 void GracefulShutdown::begin_transfer() {
@@ -83,10 +96,7 @@ void GracefulShutdown::begin_transfer() {
 void GracefulShutdown::advance() {
   if (phase_ == Phase::kServing) begin_saving();
   if (phase_ == Phase::kSaving) {
-    // A snapshot that was already in progress may be enough, although it lacks the last writes.
-    const bool waits = save_ && may_save_ && monotonic_clock_us() < save_deadline_us_ &&
-                       replica_->dataset().snapshots().replay_is_long(replica_->state());
-    if (waits && !save_->over(*replica_)) return;
+    if (waits_for_snapshot()) return;
     begin_transfer();
   }
   if (phase_ == Phase::kRedirecting) return wait_for_quiet();

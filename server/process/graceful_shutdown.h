@@ -15,6 +15,7 @@
 #include "server/process/client_ports.h"
 #include "server/process/dump_service.h"
 #include "server/process/loop/turn_loop.h"
+#include "server/process/persistence/final_snapshot_wait.h"
 #include "server/process/service_manager.h"
 #include "server/replica/replica_views.h"
 #include "server/session/save_wait.h"
@@ -50,11 +51,14 @@ class GracefulShutdown {
   // Call this in each turn after request().
   void advance();
   Phase phase() const { return phase_; }
+  // Changes as long as a snapshot or Redis's files are being written.
+  uint64_t progress() const;
   // When advance() must be called even without input, on the monotonic clock; UINT64_MAX: never.
   uint64_t deadline_us() const;
 
  private:
   void begin_saving();
+  bool waits_for_snapshot();
   void begin_transfer();
   void wait_for_quiet();
   void drain_clients();
@@ -75,7 +79,7 @@ class GracefulShutdown {
   bool may_save_ = false;
   bool may_dump_ = false;  // as the first request has said
   std::optional<SaveWait> save_;
-  uint64_t save_deadline_us_ = 0;
+  std::optional<FinalSnapshotWait> save_wait_;
   bool transferring_ = false;  // a leadership transfer has begun
   uint64_t transfer_deadline_us_ = 0;
   uint64_t quiet_since_us_ = 0;

@@ -27,7 +27,7 @@ NodeStorage::NodeStorage(Config& config, uv_loop_t* loop, PeerLoop& peer_loop,
       replica_(replica),
       directory_(directory),
       events_(events),
-      snapshots_(loop) {}
+      snapshots_(loop, *load_meter_) {}
 
 void NodeStorage::add_peer_callbacks(PeerOptions& options) {
   options.snapshots.offered = [this](uint64_t from, const SnapshotOffer& offer) {
@@ -48,6 +48,7 @@ Result<raft::RecoveredState> NodeStorage::recover() {
 Result<> NodeStorage::open_log(raft::RecoveredState& recovered) {
   storage::RocksLogOptions log = log_options_for_machine();
   log.first_flush_bytes = per_node_offset(config_.node_id, log.memtable_bytes);
+  log.progress = std::bind_front(&LoadMeter::report, load_meter_, "checking the log");
   RAFTKV_TRY(check_room_for_new_log(config_.data_dir, /*data_bytes=*/0));
   auto store = RAFTKV_TRY(storage::open_log(config_.data_dir, log));
   store_ = std::move(store);

@@ -75,6 +75,7 @@ class NodeStorage {
   const storage::RocksLogStore& log() const { return *store_; }
   storage::LogWriter& writer() { return *writer_; }
   SnapshotService& snapshots() { return snapshots_; }
+  const std::shared_ptr<LoadMeter>& load_meter() const { return load_meter_; }
 
  private:
   Result<> open_log(raft::RecoveredState& recovered);
@@ -92,6 +93,7 @@ class NodeStorage {
 
   DifferenceRecord differences_;
   std::optional<CrashMarker> crash_marker_;
+  const std::shared_ptr<LoadMeter> load_meter_ = std::make_shared<LoadMeter>();
   SnapshotService snapshots_;
   std::unique_ptr<storage::RocksLogStore> store_;
   uv_async_t durable_async_{};  // lets the writer thread wake the peer loop

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 #include <glog/logging.h>
+#include <unistd.h>
 
 #include <csignal>
 #include <functional>
@@ -18,8 +19,10 @@
 #include "server/net/sockets.h"
 #include "server/process/loop/system_clocks.h"
 #include "server/process/restart_process.h"
+#include "server/process/startup/loading_responder.h"
 #include "server/process/startup/redis_data.h"
 #include "server/process/startup/redis_limits.h"
+#include "storage/data/exit.h"
 
 namespace raftkv::server {
 namespace {
@@ -48,7 +51,7 @@ Server::Server(Config config)
       certificates_(config_, &loop_, client_ports_, status_, events_, process_),
       settings_(config_, consensus_lock_, replica_, persistence_, client_ports_, status_,
                 certificates_, events_),
-      bootstrap_(config_, peer_loop_, replica_, directory_, peers_, status_, events_, process_),
+      bootstrap_(config_, peer_loop_, replica_, directory_, peers_, events_, process_),
       enrollment_(config_, peer_loop_, turns_, replica_, directory_, peers_, events_, process_),
       shutdown_(config_, turns_, replica_, client_ports_, persistence_.dumps(), service_manager_,
                 stats_, process_, [this] { peers_.shards().stop([this] { close_peer_ports(); }); }),
@@ -64,6 +67,8 @@ Server::Server(Config config)
             .node = *this} {
   config_.replica.precise_clock_ns = precise_clock_ns;
   config_.replica.snapshots.cpu_clock_us = thread_cpu_clock_us;
+  // An operator who has chosen a limit may be protecting other users of the disk.
+  config_.replica.snapshots.throttles_when_idle = config_.given.has("snapshot_write_bytes");
 }
 
 // The replica uses the other components, so it is destroyed first.
@@ -88,23 +93,51 @@ Result<> Server::resolve_hosts() {
 }
 
 // Binds the ports first, so that a node which can't have them does not leave a data directory
-// behind. Only an import comes before the peer port, because it runs the peer loop for HTTP.
-// No connection is accepted before the loop runs.
+// behind, nor import the dump of a Redis that is still running.
 Result<> Server::start() {
   start_timer_and_signals();
+  RAFTKV_TRY(bind_ports());
+  const std::jthread responder = respond_while_loading();
+  Result<> opened = open_data();
+  if (!opened && !config_.unix_socket.empty()) ::unlink(config_.unix_socket.c_str());
+  return opened;
+}
+
+Result<> Server::bind_ports() {
   RAFTKV_TRY(client_ports_.bind_client_port(host_));
   RAFTKV_TRY(status_.start(host_, bind_hosts_.http));
   certificates_.start();
-  RAFTKV_TRY(enrollment_.finish_setting_aside());
-  RAFTKV_TRY(bootstrap_.import_dump([this] { return client_ports_.probe_redis_ports(); }));
+  RAFTKV_TRY(enrollment_.finish_setting_aside());  // the unix socket may be in that directory
+  config_.redis.default_port_is_busy = is_any_port_busy(config_.redis.default_listeners);
+  RAFTKV_TRY(start_peers());
+  return client_ports_.bind_other_ports(host_, bind_hosts_);
+}
+
+std::jthread Server::respond_while_loading() {
+  LoadMeter& meter = *storage_.load_meter();
+  const bool has_log = may_exist(config_.data_dir + "/log");
+  if (has_log) meter.report("opening the data directory", 0, 0);
+  const ListeningSocket& http = status_.socket();
+  return start_loading_responder(
+      {.ports = client_ports_.share_ports(),
+       .http = http.is_open() ? std::optional(http.share()) : std::nullopt,
+       .tls = client_ports_.listener().tls(),
+       .accounts = authentication_.accounts_at_start(has_log),
+       .protected_mode = config_.clients.protected_mode,
+       .certificate_names_user = config_.clients.certificate_names_user,
+       .begin_us = started_us_ + loading_reply_delay_us(),
+       .on_tick = [this, &meter] { service_manager_.extend_timeout(meter.steps()); }},
+      meter);
+}
+
+Result<> Server::open_data() {
+  RAFTKV_TRY(bootstrap_.import_dump(
+      storage_.load_meter(), std::bind_front(&SnapshotService::adopt, &storage_.snapshots())));
   std::optional<RedisFiles> redis_files;
   if (config_.redis.keeps_files) {
     redis_files = RAFTKV_TRY(open_redis_files(config_));
     fit_memory_limit(config_, redis_files->record().may_lower_maxmemory);
   }
-  const bool lacks_default_port = is_any_port_busy(config_.redis.default_listeners);
-  RAFTKV_TRY(start_peers());
-  RAFTKV_TRY(client_ports_.bind_other_ports(host_, bind_hosts_));
   RAFTKV_TRY(start_replica());
   enrollment_.start(bootstrap_.import_digest());
   sample_at_start();
@@ -117,7 +150,8 @@ Result<> Server::start() {
       has_import_under_default_limit(config_))
     declared_settings_.disable_eviction();
   RAFTKV_TRY(declared_settings_.start());
-  if (redis_files) persistence_.start_dumps(*std::move(redis_files), lacks_default_port);
+  if (redis_files)
+    persistence_.start_dumps(*std::move(redis_files), config_.redis.default_port_is_busy);
   return {};
 }
 
@@ -180,7 +214,7 @@ bool Server::run() {
   turns_.request_turn();
   forwarded_.emplace(*replica_, host_);
   start_standby();
-  service_manager_.ready();
+  announce_readiness();
   uv_run(&loop_, UV_RUN_DEFAULT);
   peer_loop_.finish();
   LOG(INFO) << "node " << config_.node_id << " is exiting";
@@ -260,6 +294,8 @@ void Server::tick() {
   }
   review_leadership(cluster, now_us);
   status_.tick(host_);
+  if (!service_manager_.is_ready() || shutdown_.requested())
+    service_manager_.extend_timeout(storage_.load_meter()->steps() + shutdown_.progress());
   if (service_manager_.present()) service_manager_.show(cluster_findings().front().what);
   sample_rates(now_us);
 }
@@ -325,6 +361,7 @@ void Server::close_peer_ports() {
 }
 
 void Server::close_handles() {
+  data::process_is_exiting = true;
   persistence_.flushes().stop();
   turns_.close();
   peer_loop_.close();

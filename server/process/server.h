@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "base/error.h"
@@ -94,6 +95,9 @@ class Server final : private NodeControl {
   void request_shutdown(bool may_save) override { shutdown_.request(may_save); }
 
   void start_timer_and_signals();
+  Result<> bind_ports();
+  std::jthread respond_while_loading();
+  Result<> open_data();
   Result<> start_peers();
   Result<> start_replica();
   void log_start();
@@ -106,6 +110,7 @@ class Server final : private NodeControl {
   // server_turn.cc
   TurnLoop::NextTurn run_turn();
   void poll_peers();
+  void announce_readiness();
   bool end_replica_turns();
   void flush_peers();
   TurnLoop::NextTurn finish_peer_turn();

@@ -32,7 +32,7 @@ TurnLoop::NextTurn Server::run_turn() {
       replica_->consensus().in_turn() ? replica_->monotonic_us() : monotonic_clock_us();
   poll_peers();
   bool more = end_replica_turns();
-  if (replica_->executor().is_ready_leader()) client_ports_.announce_ready();
+  announce_readiness();
   if (persistence_.flushes().advance(peers_.shard_id())) more = true;
   if (auto& dumps = persistence_.dumps()) dumps->advance();
   if (shutdown_.requested()) shutdown_.advance();
@@ -45,6 +45,18 @@ TurnLoop::NextTurn Server::run_turn() {
                                          shutdown_.deadline_us(), client_ports_.deadline_us()});
   return {.more = more || peers.more || client_ports_.has_pending_work(),
           .deadline_us = deadline_us};
+}
+
+void Server::announce_readiness() {
+  const bool serves = replica_->executor().is_ready_leader();
+  if (serves) client_ports_.announce_ready();
+  if (service_manager_.is_ready() || shutdown_.requested()) return;
+  // `systemctl start` must not wait for other nodes, which may be started next, nor for an
+  // operator.
+  const bool needs_help = !replica_->consensus().is_sole_voter() ||
+                          (!replica_->dataset().is_rebuilding() &&
+                           (replica_->dataset().loading() || storage_.disk_full()));
+  if (serves || needs_help) service_manager_.ready();
 }
 
 void Server::poll_peers() {

@@ -53,8 +53,13 @@ ServiceManager::ServiceManager() : address_(environment_value("NOTIFY_SOCKET")) 
 }
 
 void ServiceManager::ready() {
-  ready_ = true;
-  send("READY=1");
+  if (!ready_.exchange(true)) send("READY=1");
+}
+
+// A minute also covers the steps that report no progress, such as the sync of a large file.
+void ServiceManager::extend_timeout(uint64_t progress) {
+  if (progress != last_progress_sent_ && send("EXTEND_TIMEOUT_USEC=60000000", MSG_DONTWAIT))
+    last_progress_sent_ = progress;
 }
 
 void ServiceManager::show(std::string status) {

@@ -9,6 +9,7 @@
 
 #include <atomic>
 #include <chrono>
+#include <cstdint>
 #include <string>
 #include <string_view>
 #include <thread>
@@ -26,9 +27,12 @@ class ServiceManager {
 
   bool present() const { return socket_.valid(); }
 
-  // Sends READY=1. Call it once the ports are bound and the log is open. It must not wait for a
-  // quorum, or `systemctl start` would never finish for the first node of a cluster.
+  // Sends READY=1, unless it has been sent already.
   void ready();
+  bool is_ready() const { return ready_; }
+  // Postpones the start or stop timeout if `progress` has changed since the last call. Never
+  // blocks. Another thread may call this until the main loop runs.
+  void extend_timeout(uint64_t progress);
   // Sets the line for `systemctl status`. Never blocks; the next call retries a dropped one.
   void show(std::string status);
   // Writes the outcome of a SIGHUP for packaging/reload.sh. `error` is empty after a success.
@@ -42,6 +46,7 @@ class ServiceManager {
   std::string address_;  // of systemd's socket
   Descriptor socket_;
   std::string last_status_sent_;
+  uint64_t last_progress_sent_ = 0;
   clockid_t main_cpu_clock_{};
   std::atomic<bool> ready_ = false;
   std::jthread watchdog_;  // last, because it uses the other members

@@ -1,7 +1,6 @@
 #include "server/process/status_service.h"
 
 #include <glog/logging.h>
-#include <poll.h>
 
 #include <algorithm>
 
@@ -16,11 +15,6 @@ namespace {
 // The standby thread answers HTTP requests once the main thread has been blocked for this long.
 // Until then they wait for the main thread, whose responses are complete.
 constexpr uint64_t kHttpWaitUs = 500'000;
-
-HttpResponse answer_during_import(const HttpRequest& request) {
-  if (request.path == "/livez") return {.body = "ok\n"};
-  return {.status = 503, .body = "not ready: reading the --import_rdb file\n"};
-}
 
 }  // namespace
 
@@ -54,18 +48,6 @@ Result<> StatusService::start(Host& host, const std::string& listen_host) {
       });
   routes_ = std::make_unique<Routes>(host, process_, *monitor_);
   return {};
-}
-
-std::jthread StatusService::serve_during_import() {
-  return std::jthread([this](const std::stop_token& stop) {
-    constexpr int kWaitMs = 20;
-    for (pollfd input{peer_loop_.descriptor(), POLLIN, 0}; !stop.stop_requested();) {
-      ::poll(&input, 1, kWaitMs);
-      const std::lock_guard lock(peer_loop_.lock());
-      peer_loop_.run();
-      http_->answer(answer_during_import);
-    }
-  });
 }
 
 void StatusService::set_tls(const TlsPortConfig& tls_config) {

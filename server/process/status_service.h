@@ -8,7 +8,6 @@
 #include <memory>
 #include <mutex>
 #include <string>
-#include <thread>
 #include <utility>
 
 #include "base/error.h"
@@ -34,8 +33,6 @@ class StatusService {
 
   // Call this first. `host` must live until the loop ends. The error is one line for the operator.
   Result<> start(Host& host, const std::string& listen_host);
-  // Before the loops run: answers health checks in a thread, until the result is destroyed.
-  std::jthread serve_during_import();
   void set_tls(const TlsPortConfig& tls_config);
   // Call this twice a second. Records the readiness, from which the standby answers /readyz, and
   // reports the logins that the standby has refused.
@@ -43,6 +40,7 @@ class StatusService {
   HealthMonitor& monitor() { return *monitor_; }
   const HealthMonitor& monitor() const { return *monitor_; }
   uint16_t port() const { return http_->port(); }  // 0: there is none
+  const ListeningSocket& socket() const { return http_->socket(); }
 
   // --- under the consensus lock --------------------------------------------------------------
 

@@ -133,7 +133,8 @@ void StandalonePort::follow(const Leader& leader) {
   const Leader before = std::exchange(leader_, leader);
   dialer_->cancel(std::exchange(dial_, 0));
   clear_failures();
-  if (before.here) clients_.disconnect_standalone();
+  const bool elected = before.provisional && leader.here && leader.term != 0;
+  if (before.here && !elected) clients_.disconnect_standalone();
   if (!proxies_.empty()) watch();
   if (leader.id == 0) {
     if (before.id != 0) leaderless_since_ms_ = uv_now(loop_);

@@ -49,6 +49,9 @@ class StandalonePort final : private Relay::Owner, private ProxyLink::Owner {
     uint64_t id = 0;  // 0: no leader is known
     uint64_t term = 0;
     bool here = false;  // this node, and it takes commands
+    // No leader is known, but this node answers because it is loading its data. The clients stay
+    // connected if it is then elected.
+    bool provisional = false;
 
     friend bool operator==(const Leader&, const Leader&) = default;
   };
@@ -77,7 +80,7 @@ class StandalonePort final : private Relay::Owner, private ProxyLink::Owner {
   void follow(const Leader& leader);
 
   // For the clients that another member proxies: whether they are served here, and their link.
-  bool serves_clients() const { return leader_.here && !stopping_; }
+  bool serves_clients() const { return leader_.here && !leader_.provisional && !stopping_; }
   void serve(OpenSocket socket, PeerProcess from);
   // Ends the sessions of nodes that have stopped answering in Raft. Call it in each turn.
   // `silence_of` gives the milliseconds since a node's last answer; nothing if it is no member.
@@ -95,6 +98,7 @@ class StandalonePort final : private Relay::Owner, private ProxyLink::Owner {
   // Empty if it can, if it leads, if it knows no leader, or if it has no standalone port.
   const PeerError& proxy_error() const { return proxy_error_; }
   bool listens() const { return std::ranges::any_of(listeners_, &ListeningSocket::is_open); }
+  const std::deque<ListeningSocket>& sockets() const { return listeners_; }
   uint16_t port() const { return listeners_.empty() ? 0 : listeners_.front().port(); }
 
  private:

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
+#include <filesystem>
 #include <fstream>
 #include <optional>
 #include <string_view>
@@ -80,14 +81,20 @@ class AofReplay {
   AofReplay(const std::string& path, Dump& dump) : path_(path), dump_(dump) {}
 
   // Returns the offset of an incomplete command or transaction at the end, which is not applied.
-  Result<std::optional<uint64_t>> run(uint64_t offset) {
+  Result<std::optional<uint64_t>> run(uint64_t offset, LoadMeter& meter) {
+    constexpr uint64_t kReportBytes = uint64_t{64} << 10;
+    std::error_code unreadable;  // next() reports that
+    const uint64_t size = std::filesystem::file_size(path_, unreadable);
     AofCommands commands(path_, offset);
-    for (ProgressTimer progress;;) {
+    for (uint64_t report_at = 0;;) {
+      if (commands.offset() >= report_at) {
+        meter.report("replaying " + path_, commands.offset(), size);
+        report_at = commands.offset() + kReportBytes;
+      }
       const auto args = commands.next();
       if (!args) return failure(commands.offset(), args.error().text);
       if (args->empty()) break;
       RAFTKV_TRY(accept(*args, commands.offset()));
-      LOG_IF(INFO, progress.is_due()) << "replayed " << commands.offset() << " bytes of " << path_;
     }
     if (!transaction_offset_ && commands.has_incomplete_command()) return commands.offset();
     return transaction_offset_;
@@ -199,7 +206,7 @@ Result<> read_append_only_files(std::span<const std::string> files, ImportRdbOpt
     uint64_t offset = 0;
     if (has_preamble(file))
       offset = RAFTKV_TRY(read_redis_rdb(options, /*is_preamble=*/true, dump));
-    const auto truncated_at = RAFTKV_TRY(AofReplay(file, dump).run(offset));
+    const auto truncated_at = RAFTKV_TRY(AofReplay(file, dump).run(offset, *options.meter));
     if (!truncated_at) continue;
     const std::string problem = fmt::format(
         "{}, offset {}: the last command or transaction is incomplete", file, *truncated_at);

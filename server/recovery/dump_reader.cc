@@ -55,40 +55,68 @@ class HashedSource final : public storage::ByteSource {
   std::unique_ptr<EVP_MD_CTX, decltype(&EVP_MD_CTX_free)> hash_{EVP_MD_CTX_new(), EVP_MD_CTX_free};
 };
 
+class MeteredSource final : public storage::ByteSource {
+ public:
+  MeteredSource(storage::ByteSource& source, LoadMeter& meter, std::string phase)
+      : source_(source), meter_(meter), phase_(std::move(phase)) {}
+
+  Result<size_t> read(char* to, size_t size) override {
+    meter_.report(phase_, total_ - remaining().value_or(0), total_);
+    return source_.read(to, size);
+  }
+  std::optional<uint64_t> remaining() const override { return source_.remaining(); }
+
+ private:
+  storage::ByteSource& source_;
+  LoadMeter& meter_;
+  const std::string phase_;
+  const uint64_t total_ = source_.remaining().value_or(0);
+};
+
+struct DumpPass {
+  std::string_view error_prefix = "--import_rdb=";  // precedes the file's name
+  bool computes_digest = true;
+  bool skips_containers = false;
+  bool is_preamble = false;
+};
+
 // Reads an RDB file into a Dump. Its functions that return a string return the error, or "".
 class DumpReader {
  public:
   DumpReader(const ImportRdbOptions& options, bool keeps_keys, Dump& dump)
       : options_(options), keeps_keys_(keeps_keys), dump_(dump) {}
 
-  // Returns the size of the RDB data. An error begins with `prefix` and the file's name.
-  Result<uint64_t> read(std::string_view prefix = "--import_rdb=", bool is_preamble = false) {
+  // Returns the size of the RDB data.
+  Result<uint64_t> read(const DumpPass& pass = {}) {
     auto file = storage::RdbFile::open(options_.file);
-    const std::string problem = file ? read(*file, is_preamble) : file.error().text;
+    const std::string problem = file ? read(*file, pass) : file.error().text;
     if (problem.empty()) return end_;
-    return std::unexpected(fmt::format("{}{}: {}", prefix, options_.file, problem));
+    return std::unexpected(fmt::format("{}{}: {}", pass.error_prefix, options_.file, problem));
   }
 
  private:
-  std::string read(storage::ByteSource& file, bool is_preamble) {
-    const uint64_t size = std::max<uint64_t>(file.remaining().value_or(1), 1);
-    HashedSource source(file);
-    RdbReader reader(source, {.report_unsupported = true, .is_preamble = is_preamble});
-    for (ProgressTimer progress;;) {
+  std::string read(storage::ByteSource& file, const DumpPass& pass) {
+    MeteredSource metered(file, *options_.meter,
+                          (keeps_keys_ ? "reading " : "checking ") + options_.file);
+    HashedSource hashed(metered);
+    RdbReader reader(pass.computes_digest ? static_cast<storage::ByteSource&>(hashed) : metered,
+                     {.report_unsupported = true,
+                      .is_preamble = pass.is_preamble,
+                      .skips_containers = pass.skips_containers});
+    for (;;) {
       const auto item = reader.next();
       if (!item) return item.error().text;
       if (*item == RdbReader::Item::kEnd) break;
       if (std::string problem = load_item(*item, reader); !problem.empty()) return problem;
       if (const auto fits = dump_.limit_memory(); !fits) return fits.error().text;
-      if (!progress.is_due()) continue;
-      LOG(INFO) << (keeps_keys_ ? "read " : "checked ") << 100 * reader.offset() / size << "% of "
-                << options_.file;
     }
     end_ = reader.offset();
     index_keys();
     LOG_IF(WARNING, !reader.warning().empty()) << options_.file << ": " << reader.warning();
-    dump_.digest =
-        fmt::format("SHA-256 {} at cluster version {}", source.finish(), options_.cluster_version);
+    if (pass.computes_digest) {
+      dump_.digest = fmt::format("SHA-256 {} at cluster version {}", hashed.finish(),
+                                 options_.cluster_version);
+    }
     return load_parts();
   }
 
@@ -213,13 +241,20 @@ Result<> Dump::limit_memory() {
 
 Result<std::string> check_dump(const ImportRdbOptions& options) {
   Dump dump{data::Databases(0, options.databases)};
-  RAFTKV_TRY(DumpReader(options, false, dump).read());
+  RAFTKV_TRY(DumpReader(options, false, dump).read({.skips_containers = true}));
   RAFTKV_TRY(check_shard_of(dump, options));
   return dump.digest;
 }
 
+Result<> check_dump_values(const ImportRdbOptions& options) {
+  Dump dump{data::Databases(0, options.databases)};
+  RAFTKV_TRY(DumpReader(options, false, dump).read({.computes_digest = false}));
+  return check_shard_of(dump, options);
+}
+
 Result<uint64_t> read_redis_rdb(const ImportRdbOptions& options, bool is_preamble, Dump& dump) {
-  return DumpReader(options, true, dump).read("", is_preamble);
+  return DumpReader(options, true, dump)
+      .read({.error_prefix = "", .computes_digest = false, .is_preamble = is_preamble});
 }
 
 Result<> check_shard_of(const Dump& dump, const ImportRdbOptions& options) {

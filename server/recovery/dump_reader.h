@@ -2,7 +2,6 @@
 // Their errors name the file.
 #pragma once
 
-#include <chrono>
 #include <cstdint>
 #include <memory>
 #include <string>
@@ -17,20 +16,6 @@
 #include "storage/data/databases.h"
 
 namespace raftkv::server {
-
-// Says when a long step should log its progress again.
-class ProgressTimer {
- public:
-  bool is_due() {
-    if (Clock::now() - logged_ < std::chrono::seconds(2)) return false;
-    logged_ = Clock::now();
-    return true;
-  }
-
- private:
-  using Clock = std::chrono::steady_clock;
-  Clock::time_point logged_ = Clock::now();
-};
 
 struct Dump {
   data::Databases databases;
@@ -57,8 +42,11 @@ struct Dump {
   Result<> limit_memory();
 };
 
-// Validates the file without storing its keys, so it misses duplicate keys. Returns Dump::digest.
+// Checks the file's structure and checksum, and that RaftKV supports its data. Only read_dump()
+// finds duplicate keys, or invalid elements under a correct checksum. Returns Dump::digest.
 Result<std::string> check_dump(const ImportRdbOptions& options);
+// Like check_dump(), but also decodes each value. Use it before the file replaces existing data.
+Result<> check_dump_values(const ImportRdbOptions& options);
 
 Result<std::unique_ptr<Dump>> read_dump(const ImportRdbOptions& options, uint64_t hash_seed);
 

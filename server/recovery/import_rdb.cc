@@ -6,8 +6,11 @@
 
 #include <condition_variable>
 #include <filesystem>
+#include <memory>
 #include <mutex>
+#include <random>
 #include <utility>
+#include <vector>
 
 #include "base/plural.h"
 #include "server/auth/user_files.h"
@@ -28,7 +31,8 @@ constexpr raft::Index kFirstIndex = 1;
 constexpr raft::Term kFirstTerm = 1;
 
 Result<> write_snapshot(const ImportRdbOptions& options, const storage::SnapshotHeader& header,
-                        Dump& dump) {
+                        data::Databases& databases,
+                        const std::vector<storage::SnapshotPart*>& parts) {
   auto directory = storage::SnapshotDirectory::open(options.data_dir + "/snapshots");
   if (!directory) return Failure(directory.error());
   std::mutex mutex;
@@ -40,17 +44,11 @@ Result<> write_snapshot(const ImportRdbOptions& options, const storage::Snapshot
     ++steps;
     progress.notify_one();
   };
-  LibraryTable libraries(dump.libraries.all());
-  storage::SnapshotJob job(
-      dump.databases, **directory, header, job_options,
-      {&libraries, &dump.users, &dump.settings, &dump.shard, &dump.change_rules});
-  ProgressTimer timer;
+  storage::SnapshotJob job(databases, **directory, header, job_options, parts);
   using State = storage::SnapshotJob::State;
   for (uint64_t seen = 0; job.state() == State::kScanning || job.state() == State::kWriting;) {
     constexpr size_t kStep = 4096;
-    if (timer.is_due()) {
-      LOG(INFO) << "wrote " << job.keys_done() << " of " << plural(job.keys_total(), "key");
-    }
+    options.meter->report("writing the first snapshot", job.keys_done(), job.keys_total());
     if (job.advance(kStep)) continue;
     if (job.state() == State::kDone || job.state() == State::kFailed) break;
     // Waits for the writer thread. The counter `steps` prevents a lost wake-up.
@@ -60,6 +58,23 @@ Result<> write_snapshot(const ImportRdbOptions& options, const storage::Snapshot
   }
   if (job.state() == State::kFailed) return Failure(job.error());
   return {};
+}
+
+// The parts are encoded as for the file, so that the node decodes the same state as after a
+// restart.
+storage::LoadedSnapshot as_loaded_snapshot(const storage::SnapshotHeader& header,
+                                           data::Databases databases,
+                                           const std::vector<storage::SnapshotPart*>& parts) {
+  storage::LoadedSnapshot snapshot{std::move(databases), header, {}};
+  snapshot.databases.set_cluster_version(header.cluster_version);
+  for (storage::SnapshotPart* part : parts) {
+    std::string bytes;
+    part->begin_scan([&bytes](std::string_view piece) { bytes += piece; });
+    for (const auto& code : part->library_codes()) snapshot.libraries.push_back(*code);
+    while (part->advance_scan(1)) continue;
+    if (!bytes.empty()) snapshot.parts.emplace(part->name(), std::move(bytes));
+  }
+  return snapshot;
 }
 
 Result<> record_snapshot_in_log(storage::LogStore& log, const raft::SnapshotMeta& meta) {
@@ -84,11 +99,17 @@ Result<> store_imported_dump(const ImportRdbOptions& options, const storage::Ide
                                        .hash_seed = dump.databases.hash_seed(),
                                        .databases = options.databases,
                                        .cluster_version = options.cluster_version};
-  RAFTKV_TRY(write_snapshot(options, header, dump));
+  LibraryTable libraries(dump.libraries.all());
+  const std::vector<storage::SnapshotPart*> parts{&libraries, &dump.users, &dump.settings,
+                                                  &dump.shard, &dump.change_rules};
+  RAFTKV_TRY(write_snapshot(options, header, dump.databases, parts));
   // The node serves connections while it loads the snapshot, so it needs the users before that.
   const std::string users = dump.users.executed().encode();
   RAFTKV_TRY(write_applied_users(options.data_dir, meta.index, users));
-  return record_snapshot_in_log(log, meta);
+  RAFTKV_TRY(record_snapshot_in_log(log, meta));
+  if (options.on_imported)
+    options.on_imported(as_loaded_snapshot(header, std::move(dump.databases), parts));
+  return {};
 }
 
 // Stores the RDB file as the first snapshot, unless that is done. Returns the number of keys
@@ -120,11 +141,11 @@ Result<uint64_t> fill_log(const ImportRdbOptions& options, const storage::Identi
     return Failure(fmt::format("--import_rdb={} is not the expected file (it has {}). {}",
                                options.file, dump.digest, needed));
   }
+  const uint64_t keys = dump.databases.size();
   if (auto stored = store_imported_dump(options, identity, dump, **log); !stored) {
     return make_error(stored.error().code,
                       stored.error().text + "; fix the problem and restart the node");
   }
-  const uint64_t keys = dump.databases.size();
   LOG(INFO) << "imported " << plural(keys, "key") << " from " << options.file;
   return keys;
 }
@@ -168,7 +189,7 @@ void remove_imported_dump(const std::string& data_dir) {
   ::unlink(path.c_str());
 }
 
-Result<ImportRdbReport> import_rdb(const ImportRdbOptions& options) {
+Result<ImportRdbReport> import_rdb(ImportRdbOptions options) {
   const auto found = storage::peek_identity(options.data_dir);
   if (!found) return Failure(found.error());
   const storage::Identity identity = found->value_or(storage::Identity{});
@@ -181,6 +202,16 @@ Result<ImportRdbReport> import_rdb(const ImportRdbOptions& options) {
                     "(shard ID {}). To restore the file, stop all nodes and move their data "
                     "directories elsewhere. To start with the existing data, remove --import_rdb",
                     options.data_dir, identity.shard_id));
+  }
+  std::unique_ptr<Dump> dump;
+  // A single founder need not agree on the seed with anyone, so it reads the file only once.
+  if (given && options.loaded == nullptr && !identity.has_cluster() &&
+      options.flags.listed.size() == 1) {
+    std::random_device random;
+    dump = RAFTKV_TRY(read_dump(options, std::uniform_int_distribution<uint64_t>()(random)));
+    RAFTKV_TRY(check_shard_of(*dump, options));
+    LOG(INFO) << options.file << " has " << dump->digest;
+    options.loaded = dump.get();
   }
   std::string digest;
   if (options.loaded != nullptr) {

@@ -11,12 +11,15 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <string>
 
 #include "base/error.h"
 #include "server/cluster/cluster_identity.h"
+#include "server/recovery/load_meter.h"
 #include "storage/data/cluster_version.h"
 #include "storage/data/databases.h"
+#include "storage/snapshot/snapshot_loader.h"
 
 namespace raftkv::server {
 
@@ -34,6 +37,10 @@ struct ImportRdbOptions {
   std::function<Result<>(const std::string& data_dir, uint64_t file_bytes)> check_room{};
   // The content of `file`, if the caller has read it. Only for a single founder.
   Dump* loaded = nullptr;
+  std::shared_ptr<LoadMeter> meter = std::make_shared<LoadMeter>();
+  // Receives what load_snapshot() would return for the new snapshot, once that is durable. May be
+  // empty.
+  std::function<void(storage::LoadedSnapshot)> on_imported{};
 };
 
 struct ImportRdbReport {
@@ -54,6 +61,6 @@ void remove_imported_dump(const std::string& data_dir);
 // It refuses a directory that has founded a cluster without a file. It also refuses a file that is
 // damaged or has data that RaftKV can't hold, and then creates nothing. The error is one line for
 // the operator.
-Result<ImportRdbReport> import_rdb(const ImportRdbOptions& options);
+Result<ImportRdbReport> import_rdb(ImportRdbOptions options);
 
 }  // namespace raftkv::server

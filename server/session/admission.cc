@@ -17,7 +17,6 @@ namespace raftkv::server {
 
 namespace {
 
-constexpr std::string_view kLoadingError = "LOADING Redis is loading the dataset in memory";
 constexpr std::string_view kFilesLostError =
     "MISCONF writes are refused because files were deleted from this node's data directory. Do not "
     "restart the node; run 'raftkv-cli doctor'. The command did not take effect";
@@ -67,6 +66,11 @@ bool touches_keys(const CommandSpec& spec) {
 // True for publish and subscribe commands, which need the messages between the members.
 bool uses_pubsub_bus(const CommandSpec& spec) {
   return (spec.flags & kPubsub) != 0 && (is_publish(spec) || is_subscribe(spec));
+}
+
+// Probes use PING to find out whether a server is still loading.
+bool is_ping(const CommandSpec& spec) {
+  return spec.local != nullptr && (spec.flags & (kAllowSubscribed | kLoading)) == kAllowSubscribed;
 }
 
 // Validates the command itself, regardless of the node's state. The result goes into `verdict`,
@@ -128,13 +132,17 @@ Verdict Admission::admit(const ClientState& client, Args args) const {
       script_needs_memory(spec, args, replica_.state())) {
     verdict.needs |= kNeedsMemory;
   }
-  if (verdict.needs == 0 && !is_queued(client, spec) && !is_publish(spec)) return verdict;
+  if (verdict.needs == 0 && !is_queued(client, spec) && !is_publish(spec)) {
+    if (is_ping(spec) && replica_.dataset().is_rebuilding()) verdict.error = kLoadingError;
+    return verdict;
+  }
   verdict.route = route(client, verdict.needs);
   const size_t bytes = client.multi_bytes + encoded_size(args);
   if (verdict.route == Route::kElsewhere && may_forward(client, spec, bytes)) {
     verdict.route = Route::kForward;
   } else if (redirects(verdict.route)) {
     redirect_to_leader(command_slot(spec, args), verdict);
+    verdict.awaits_successor |= awaits_own_election(client);
   } else if ((verdict.needs & kNeedsMemory) != 0 && lacks_memory() && !is_duplicate(spec, args)) {
     verdict.error = transient_error(spec, kOutOfMemoryError);
   } else if (const std::string_view lack =
@@ -159,6 +167,7 @@ Verdict Admission::admit_queued(const ClientState& client, Needs needs,
   verdict.route = route(client, needs);
   if (redirects(verdict.route)) {
     redirect_to_leader(slot.value_or(0), verdict);
+    verdict.awaits_successor |= awaits_own_election(client);
   } else if ((needs & kNeedsMemory) != 0 && lacks_memory()) {
     verdict.error = exec_abort(kOutOfMemoryError);
   } else if (const std::string_view lack = node_error(verdict.route, needs); !lack.empty()) {
@@ -235,6 +244,10 @@ bool Admission::may_forward(const ClientState& client, const CommandSpec& spec,
   return is_write_for_all_nodes(spec) && bytes <= kForwardedBytesMax && !in_transaction(client) &&
          !client.forwarded && leader != 0 && leader != replica_.consensus().id() &&
          replica_.members().belongs() && !replica_.dataset().loading();
+}
+
+bool Admission::awaits_own_election(const ClientState& client) const {
+  return client.standalone && replica_.consensus().is_sole_voter() && !replica_.is_leader();
 }
 
 bool Admission::busy() const {

@@ -21,6 +21,7 @@ namespace raftkv::server {
 
 class Replica;
 
+inline constexpr std::string_view kLoadingError = "LOADING Redis is loading the dataset in memory";
 inline constexpr std::string_view kDiskFullError =
     "MISCONF this node's disk is full or nearly full; writes are refused until disk space is "
     "freed. The command did not take effect";
@@ -53,7 +54,7 @@ struct Verdict {
   Route route = Route::kLeader;
   acl::Denial denial{};         // set if the error is an ACL denial
   bool awaits_handoff = false;  // the command must wait, because its slot is about to arrive
-  // The command should wait instead of getting the error: a leadership transfer is about to end.
+  // The command should wait instead of getting the error: a leader is about to take over.
   bool awaits_successor = false;
 };
 
@@ -77,6 +78,9 @@ class Admission {
   // their clients here before this shard knows of the handoff. Not all clients would follow a
   // redirect back, or retry after TRYAGAIN, so their commands wait.
   bool expects_handoff() const;
+  // True if this sole voter has loaded its data, but has not elected itself yet. A standalone
+  // client cannot handle a redirect, so its command waits.
+  bool awaits_own_election(const ClientState& client) const;
   // True if a script has run for longer than busy-reply-threshold.
   bool busy() const;
 

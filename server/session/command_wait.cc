@@ -69,7 +69,7 @@ bool CommandWait::can_resume() {
     case WaitReason::kHandoff:
       return !admission.expects_handoff();
     case WaitReason::kSuccessor:
-      return !replica_.consensus().awaits_successor();
+      return !replica_.consensus().awaits_successor() && !admission.awaits_own_election(client_);
     case WaitReason::kPause:
       return !replica_.pause().holds_all(now_us);
     case WaitReason::kWritePause:

@@ -21,9 +21,10 @@ inline constexpr char kRedisStyleMarker[] = "/.redis-style";
 struct RedisStart {
   std::vector<ListenRequest> listeners;          // further sockets of the standalone port
   std::vector<ListenRequest> default_listeners;  // those on 6379 if `port` is not given
-  bool only_standalone = false;                  // the client port and the peer port are closed
-  bool adopts_data = false;                      // the node looks for the data files of Redis
-  bool keeps_files = false;                      // the node keeps those files current
+  bool default_port_is_busy = false;  // Server::start() sets this before it binds that port
+  bool only_standalone = false;       // the client port and the peer port are closed
+  bool adopts_data = false;           // the node looks for the data files of Redis
+  bool keeps_files = false;           // the node keeps those files current
   // These two concern only those files. CONFIG SET changes them.
   std::vector<SavePoint> save_points;
   bool appendonly = false;

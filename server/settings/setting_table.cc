@@ -806,7 +806,8 @@ constexpr SettingSpec kSettingSpecs[] = {
                 "keeps snapshots from delaying clients or log fsyncs. Small datasets are written "
                 "more slowly, to spread the work over up to a minute, but the rate is not reduced "
                 "below 16 MiB/s. If client writes are waiting for part of the dataset to be saved, "
-                "that part is written faster. 0: as fast as the disk allows."},
+                "that part is written faster. Unless you specify this setting, there is no limit "
+                "while the node receives no writes. 0: as fast as the disk allows."},
     {.name = "digest_interval_s",
      .default_value = "600",
      .unit = "s",

@@ -107,7 +107,7 @@ class DiskNode final : public server::ReplicaPorts, public server::ReplicaEvents
         on_acknowledged_(std::move(on_acknowledged)),
         peer_loop_(loop_.get(), consensus_lock()),
         peers_(peer_loop_.get(), peer_options(), [](const raft::Message&) {}),
-        service_(loop_.get()) {
+        service_(loop_.get(), load_meter_) {
     FLAGS_minloglevel = google::GLOG_WARNING;  // no messages unless something goes wrong
     options_.raft.id = 1;
     options_.raft.bootstrap = server::bootstrap_membership(FakeHost().members());
@@ -333,6 +333,7 @@ class DiskNode final : public server::ReplicaPorts, public server::ReplicaEvents
   server::PeerLoop peer_loop_;
   server::PeerTransport peers_;
   std::unique_ptr<storage::RocksLogStore> store_;
+  server::LoadMeter load_meter_;
   server::SnapshotService service_;
   std::deque<raft::DiskWrite> writing_;
   std::unique_ptr<server::Replica> replica_;

@@ -247,6 +247,8 @@ class Node:
     def info(self, section):
         """The fields of a section of INFO, as text."""
         text = self.call("INFO", section)
+        if isinstance(text, ErrorReply) and text.code == "LOADING":
+            raise ConnectionLost(f"{self} has not opened its log yet")
         if isinstance(text, ErrorReply):
             raise AssertionError(f"INFO {section}: {text}")
         fields = {}

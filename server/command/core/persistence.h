@@ -51,12 +51,10 @@ struct SnapshotFileInfo {
   uint64_t bytes = 0;
 };
 
-// A snapshot that is being loaded at the start.
+// The current phase of loading. Some phases count keys or log entries instead of bytes.
 struct LoadStatus {
   uint64_t bytes = 0;
   uint64_t bytes_total = 0;
-  uint64_t keys = 0;
-  uint64_t keys_total = 0;
   uint64_t elapsed_us = 0;
 };
 

@@ -6,6 +6,7 @@
 #include <concepts>
 #include <initializer_list>
 #include <iterator>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -110,6 +111,10 @@ void write_info_keyspace(const InfoSource& source, InfoText& text);
 void write_info_replication(const InfoSource& source, InfoText& text);  // info_cluster.cc
 void write_info_cluster(const InfoSource& source, InfoText& text);
 void write_info_raft(const InfoSource& source, InfoText& text);
+
+// The first fields of the Persistence section.
+void write_info_loading(bool loading, const std::optional<LoadStatus>& load, uint64_t wall_us,
+                        InfoText& text);
 
 // 32 hexadecimal digits.
 std::string digest_text(const data::Keyspace::Digest& digest);

@@ -35,12 +35,10 @@ void write_info_clients(const InfoSource& source, InfoText& text) {
   text.field("total_blocking_keys_on_nokey", keys.blocking_on_deletion);
 }
 
-namespace {
-
-void write_loading(const Host& host, InfoText& text) {
-  text.field("loading", host.dataset.loading() ? 1 : 0);
+void write_info_loading(bool loading, const std::optional<LoadStatus>& load, uint64_t wall_us,
+                        InfoText& text) {
+  text.field("loading", loading ? 1 : 0);
   text.field("async_loading", 0);
-  const std::optional<LoadStatus> load = host.persistence.load_progress();
   if (!load) return;
   const uint64_t left = load->bytes_total - std::min(load->bytes_total, load->bytes);
   // The estimate assumes that the speed stays the same, as in Redis.
@@ -50,13 +48,14 @@ void write_loading(const Host& host, InfoText& text) {
   const double percent = load->bytes_total == 0 ? 0
                                                 : static_cast<double>(load->bytes) * 100 /
                                                       static_cast<double>(load->bytes_total);
-  text.field("loading_start_time",
-             (host.node.wall_us() - std::min(host.node.wall_us(), load->elapsed_us)) / 1'000'000);
+  text.field("loading_start_time", (wall_us - std::min(wall_us, load->elapsed_us)) / 1'000'000);
   text.field("loading_total_bytes", load->bytes_total);
   text.field("loading_loaded_bytes", load->bytes);
   text.ratio("loading_loaded_perc", percent);
   text.field("loading_eta_seconds", static_cast<uint64_t>(eta));
 }
+
+namespace {
 
 // Snapshots correspond to Redis's RDB files.
 void write_saves(const Host& host, InfoText& text) {
@@ -95,7 +94,8 @@ uint64_t last_save_s(const Host& host) {
 
 void write_info_persistence(const InfoSource& source, InfoText& text) {
   Host& host = source.host;
-  write_loading(host, text);
+  write_info_loading(host.dataset.loading(), host.persistence.load_progress(), host.node.wall_us(),
+                     text);
   write_saves(host, text);
   // The replicated log corresponds to Redis's append only file, synced at each write.
   const DiskStats disk = host.persistence.disk();

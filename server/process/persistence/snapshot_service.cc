@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <glog/logging.h>
 
+#include <algorithm>
 #include <filesystem>
 #include <system_error>
 #include <utility>
@@ -20,8 +21,6 @@
 namespace raftkv::server {
 
 namespace {
-
-constexpr uint64_t kProgressIntervalMs = 2000;
 
 storage::SnapshotId snapshot_id_from_meta(const raft::SnapshotMeta& meta) {
   return {.term = meta.term, .index = meta.index};
@@ -79,14 +78,14 @@ struct SnapshotService::Install {
   std::function<void(SnapshotResult)> respond;
 };
 
-SnapshotService::SnapshotService(uv_loop_t* loop) : loop_(loop) {
-  wake_handle_.data = progress_timer_.data = this;
+SnapshotService::SnapshotService(uv_loop_t* loop, LoadMeter& meter) : loop_(loop), meter_(meter) {
+  wake_handle_.data = this;
   uv_async_init(loop_, &wake_handle_, [](uv_async_t* async) {
     auto& service = *static_cast<SnapshotService*>(async->data);
-    if (!service.stopped_ && service.load_ != nullptr && service.load_->done())
-      service.finish_load();
+    if (service.stopped_) return;
+    if (service.imported_) service.finish_import();
+    if (service.load_ != nullptr && service.load_->done()) service.finish_load();
   });
-  uv_timer_init(loop_, &progress_timer_);
 }
 
 SnapshotService::~SnapshotService() = default;
@@ -111,6 +110,9 @@ void SnapshotService::start(Replica& replica, PeerLoop& peer_loop, PeerTransport
   replica_ = &replica;
   peers_ = &peers;
   on_load_error_ = std::move(on_load_error);
+  if (imported_ && snapshot_id_from_meta(imported_->header.meta) != awaited_) imported_.reset();
+  // Like a loaded snapshot, it reaches the replica only after the other components have started.
+  if (imported_) return wake();
   if (awaited_.index != 0) begin_load(awaited_);
 }
 
@@ -120,34 +122,58 @@ void SnapshotService::load(const raft::SnapshotMeta& meta) {
 
 void SnapshotService::begin_load(storage::SnapshotId id) {
   awaited_ = id;
+  // Two copies of the data may not fit into the memory.
+  load_deferred_ = discarding_;
+  if (load_deferred_) return;
   auto file = directory_->open(awaited_);
   if (!file) return on_load_error_(file.error());
   LOG(INFO) << "loading " << path_of(awaited_) << ", " << (*file)->size() << " bytes";
   load_began_us_ = uv_hrtime() / 1000;
-  load_ = std::make_unique<Load>(std::move(*file), awaited_, [this] { wake(); });
-  uv_timer_start(
-      &progress_timer_,
-      [](uv_timer_t* timer) {
-        const auto status = static_cast<SnapshotService*>(timer->data)->load_progress();
-        if (!status || status->bytes_total == 0) return;
-        LOG(INFO) << "loaded " << 100 * status->bytes / status->bytes_total << "% of the snapshot, "
-                  << plural(status->keys, "key");
-      },
-      kProgressIntervalMs, kProgressIntervalMs);
+  load_ = std::make_unique<Load>(std::move(*file), awaited_, [this] {
+    if (!stopped_) wake();
+  });
 }
 
-std::optional<LoadStatus> SnapshotService::load_progress() const {
-  if (load_ == nullptr) return std::nullopt;
-  const storage::LoadProgress& progress = load_->progress();
-  return LoadStatus{.bytes = progress.bytes,
-                    .bytes_total = progress.bytes_total,
-                    .keys = progress.keys,
-                    .keys_total = progress.keys_total,
-                    .elapsed_us = uv_hrtime() / 1000 - load_began_us_};
+std::optional<LoadStatus> SnapshotService::load_progress() {
+  const DatasetLifecycle& dataset = replica_->dataset();
+  if (!dataset.is_rebuilding()) {
+    meter_.end_phase();
+    return std::nullopt;
+  }
+  if (load_ != nullptr) {
+    meter_.report("loading the snapshot", load_->progress().bytes, load_->progress().bytes_total);
+  } else if (dataset.awaits_snapshot()) {
+    const uint64_t left = replica_->state().databases().memory_used();
+    meter_.report("freeing the old data", bytes_to_free_ - std::min(bytes_to_free_, left),
+                  bytes_to_free_);
+  } else {
+    meter_.report("replaying the log", replica_->state().applied_index() - awaited_.index,
+                  dataset.load_until() - awaited_.index);
+  }
+  return meter_.status();
+}
+
+void SnapshotService::finish_import() {
+  auto state = decode_loaded_state(*std::exchange(imported_, std::nullopt));
+  if (!state) return fail_load(state.error().text);
+  replica_->loaded(*std::move(state));
+}
+
+// Destroying a load waits until its keys are freed, which takes too long for the main thread.
+void SnapshotService::discard_load() {
+  load_deferred_ = false;
+  if (load_ == nullptr) return;
+  discarding_ = true;
+  const auto outdated = std::make_shared<std::unique_ptr<Load>>(std::move(load_));
+  on_pool(
+      loop_, [outdated] { outdated->reset(); },
+      [this] {
+        discarding_ = false;
+        if (load_deferred_ && !stopped_) begin_load(awaited_);
+      });
 }
 
 void SnapshotService::finish_load() {
-  uv_timer_stop(&progress_timer_);
   auto loaded = load_->take();
   load_.reset();
   if (!loaded) return fail_load(loaded.error().text);
@@ -236,6 +262,7 @@ void SnapshotService::fail_transfer(raft::NodeId to, const Error& error) {
 }
 
 void SnapshotService::tick() {
+  load_progress();  // for the log and systemd
   for (const raft::NodeId to : transfer_failures_.take_due(monotonic_clock_us())) {
     replica_->dataset().snapshot_sent(to, 0);
   }
@@ -321,9 +348,8 @@ void SnapshotService::finish_install() {
   if (replica_->install(install_->meta)) {
     LOG(INFO) << "installed the snapshot at index " << install_->meta.index << " from node "
               << install_->from;
-    // The snapshot that is being loaded, if any, is outdated.
-    uv_timer_stop(&progress_timer_);
-    load_.reset();
+    bytes_to_free_ = replica_->state().databases().memory_used();
+    discard_load();
   }
   // If install() declined, the replica has reached that index by itself, and its SnapshotManager
   // removes the file later. The sender is told of success in both cases.
@@ -343,7 +369,6 @@ void SnapshotService::stop() {
   // Joins the loader thread before wake_handle_ is closed, because it signals that.
   load_.reset();
   install_.reset();
-  uv_close(reinterpret_cast<uv_handle_t*>(&progress_timer_), nullptr);
   uv_close(reinterpret_cast<uv_handle_t*>(&wake_handle_), nullptr);
 }
 

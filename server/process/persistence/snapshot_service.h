@@ -11,6 +11,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 
 #include "base/error.h"
 #include "raft/node.h"
@@ -18,6 +19,7 @@
 #include "server/peer/transport/transport.h"
 #include "server/process/loop/peer_loop.h"
 #include "server/process/persistence/transfer_failures.h"
+#include "server/recovery/load_meter.h"
 #include "server/replica/replica.h"
 #include "storage/log/log_store.h"
 #include "storage/snapshot/snapshot_directory.h"
@@ -27,7 +29,8 @@ namespace raftkv::server {
 
 class SnapshotService {
  public:
-  explicit SnapshotService(uv_loop_t* loop);
+  // `meter` must outlive the service.
+  SnapshotService(uv_loop_t* loop, LoadMeter& meter);
   ~SnapshotService();
   SnapshotService(const SnapshotService&) = delete;
   SnapshotService& operator=(const SnapshotService&) = delete;
@@ -43,6 +46,10 @@ class SnapshotService {
   // Wakes the loop, because a thread has made progress. May be called from any thread.
   void wake() { uv_async_send(&wake_handle_); }
 
+  // Before start(): provides the contents of the snapshot that an import has just written, which
+  // then need not be loaded.
+  void adopt(storage::LoadedSnapshot imported) { imported_.emplace(std::move(imported)); }
+
   // Called when the snapshot that this node awaits can't be used. kCorruption: its file
   // has been renamed, so that the next start ignores it. Else the file is unchanged: it can't be
   // opened, or this release does not understand it.
@@ -53,8 +60,9 @@ class SnapshotService {
              OnLoadError on_load_error);
   // Begins to load a snapshot that the replica has installed.
   void load(const raft::SnapshotMeta& meta);
-  // The progress while a snapshot is being loaded, for INFO.
-  std::optional<LoadStatus> load_progress() const;
+  // Updates the meter and returns its status, while the node frees its old data, loads a snapshot
+  // or replays the log.
+  std::optional<LoadStatus> load_progress();
   // Verifies a file in the background, and sets it aside if it is damaged. Does nothing while an
   // earlier call is in progress.
   void verify(storage::SnapshotId id);
@@ -90,6 +98,8 @@ class SnapshotService {
   void fail_transfer(raft::NodeId to, const Error& error);
   void begin_load(storage::SnapshotId id);
   void finish_load();
+  void finish_import();
+  void discard_load();
   void fail_load(const std::string& why);
   void begin_install(std::unique_ptr<Install> install);
   void finish_install();
@@ -97,6 +107,7 @@ class SnapshotService {
   std::string path_of(storage::SnapshotId id) const { return directory_->path_of(id); }
 
   uv_loop_t* loop_;
+  LoadMeter& meter_;
   uv_async_t wake_handle_{};
   std::atomic<bool> stopped_ = false;
 
@@ -109,7 +120,10 @@ class SnapshotService {
 
   std::unique_ptr<Load> load_;  // loads awaited_
   uint64_t load_began_us_ = 0;
-  uv_timer_t progress_timer_{};
+  std::optional<storage::LoadedSnapshot> imported_;
+  bool discarding_ = false;     // the keys of an outdated load are being freed
+  bool load_deferred_ = false;  // until that has ended
+  uint64_t bytes_to_free_ = 0;  // of the dataset, when the last snapshot was installed
   std::unique_ptr<Install> install_;
   bool installing_ = false;  // under the consensus lock: install_ is set, or about to be
   bool verifying_ = false;

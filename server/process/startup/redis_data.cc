@@ -21,7 +21,6 @@
 #include "base/shard/topology.h"
 #include "raft/codec.h"
 #include "server/auth/user_files.h"
-#include "server/command/info/process_memory.h"
 #include "server/process/startup/log_space.h"
 #include "server/process/startup/redis_limits.h"
 #include "server/recovery/aof_reader.h"
@@ -178,7 +177,7 @@ class RedisAdoption {
       : config_(config), options_(std::move(options)), files_(std::move(files)) {}
 
   // Decides, and loads the file to import. Fails if the start is refused.
-  Result<> plan(bool only_checks, const std::function<void()>& on_import);
+  Result<> plan(bool only_checks);
   Result<> carry_out();
 
  private:
@@ -247,13 +246,12 @@ StartFacts::Node RedisAdoption::classify_node() const {
 }
 
 void RedisAdoption::gather_facts(bool only_checks) {
-  facts_ = {
-      .node = classify_node(),
-      .appendonly = config_.given.redis().appendonly,
-      .dump = classify_file(dump_print_, record_.dump),
-      .aof = classify_file(aof_print_, record_.aof),
-      .aof_is_in_use = !only_checks && files_.aof_is_in_use(),
-      .default_port_is_busy = !only_checks && is_any_port_busy(config_.redis.default_listeners)};
+  facts_ = {.node = classify_node(),
+            .appendonly = config_.given.redis().appendonly,
+            .dump = classify_file(dump_print_, record_.dump),
+            .aof = classify_file(aof_print_, record_.aof),
+            .aof_is_in_use = !only_checks && files_.aof_is_in_use(),
+            .default_port_is_busy = config_.redis.default_port_is_busy};
   if (facts_.dump == File::kKnown && files_.dump_was_rewritten()) facts_.dump = File::kChanged;
   if (facts_.aof == File::kChanged && aof_print_ == record_.skipped_aof)
     facts_.aof = File::kSkipped;
@@ -295,13 +293,12 @@ Result<> RedisAdoption::load(bool only_checks) {
                                 *loaded_);
 }
 
-Result<> RedisAdoption::plan(bool only_checks, const std::function<void()>& on_import) {
+Result<> RedisAdoption::plan(bool only_checks) {
   RAFTKV_TRY(read_identity());
   if (!has_data()) RAFTKV_TRY(check_tmpfs(config_));
   gather_facts(only_checks);
   decision_ = decide_start(facts_);
   if (decision_.action == Action::kImport) {
-    on_import();
     if (const auto loaded = load(only_checks); !loaded) {
       load_error_ = loaded.error();
       facts_.content = StartFacts::Content::kUnusable;
@@ -406,8 +403,6 @@ Result<> RedisAdoption::import() {
   options_.loaded = loaded_.get();
   RAFTKV_TRY(import_rdb(options_));
   loaded_.reset();
-  // Another thread loads the snapshot, and would not reuse the memory that the import has freed.
-  release_free_memory();
   return read_identity();
 }
 
@@ -554,17 +549,16 @@ Result<RedisFiles> open_redis_files(const Config& config) {
                           config.redis.umask);
 }
 
-Result<> adopt_redis_data(const Config& config, const ImportRdbOptions& options,
-                          const std::function<void()>& on_import) {
+Result<> adopt_redis_data(const Config& config, const ImportRdbOptions& options) {
   RedisFiles files = RAFTKV_TRY(open_redis_files(config));
   RedisAdoption adoption(config, options, std::move(files));
-  RAFTKV_TRY(adoption.plan(/*only_checks=*/false, on_import));
+  RAFTKV_TRY(adoption.plan(/*only_checks=*/false));
   return adoption.carry_out();
 }
 
 Result<> check_redis_data(const Config& config, const ImportRdbOptions& options) {
   RedisFiles files = RAFTKV_TRY(open_redis_files(config));
-  return RedisAdoption(config, options, std::move(files)).plan(/*only_checks=*/true, [] {});
+  return RedisAdoption(config, options, std::move(files)).plan(/*only_checks=*/true);
 }
 
 }  // namespace raftkv::server

@@ -2,8 +2,6 @@
 // its decision. These functions block. Their errors are for the operator.
 #pragma once
 
-#include <functional>
-
 #include "base/error.h"
 #include "server/recovery/import_rdb.h"
 #include "server/recovery/redis_files.h"
@@ -21,9 +19,8 @@ void explain_native_start(const Config& config);
 Result<RedisFiles> open_redis_files(const Config& config);
 
 // Call this at each start, before the data directory is opened. Imports Redis's files if that is
-// due, after calling `on_import`. A refusal changes no file. After a crash, call it again.
-Result<> adopt_redis_data(const Config& config, const ImportRdbOptions& options,
-                          const std::function<void()>& on_import);
+// due. A refusal changes no file. After a crash, call it again.
+Result<> adopt_redis_data(const Config& config, const ImportRdbOptions& options);
 // Fails if adopt_redis_data() would refuse once Redis has stopped. Changes no file.
 Result<> check_redis_data(const Config& config, const ImportRdbOptions& options);
 

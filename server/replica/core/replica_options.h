@@ -38,6 +38,8 @@ struct SnapshotManagerOptions {
   std::string shard_id;
   // The most time that a turn may spend on scanning the dataset.
   uint64_t slice_us = 500;
+  // Whether the write rate limit also applies while the log is not growing.
+  bool throttles_when_idle = true;
 };
 
 struct ReplicaOptions {

@@ -79,10 +79,11 @@ bool DatasetLifecycle::advance_snapshot() {
   const raft::MonotonicUs now = consensus_.monotonic_us();
   const raft::Index last = consensus_.last_index();
   if (std::exchange(last_seen_index_, last) != last) last_write_us_ = now;
-  const bool awaited =
-      snapshots_.newest().index < expedited_index_ && now - last_write_us_ >= kIdleUs;
+  const bool uses_idle_time =
+      now - last_write_us_ >= kIdleUs && (!consensus_.options().snapshots.throttles_when_idle ||
+                                          snapshots_.newest().index < expedited_index_);
   const bool replaces_deleted_file = snapshots_.status().index != snapshots_.newest().index;
-  snapshots_.set_urgent(snapshot_urgent_ || snapshot_rate_unlimited_ || awaited ||
+  snapshots_.set_urgent(snapshot_urgent_ || snapshot_rate_unlimited_ || uses_idle_time ||
                         replaces_deleted_file || waits_for_snapshot() ||
                         memory_.waits_for_garbage());
   return snapshots_.advance(consensus_, state_, consensus_.ports().now_wall_us());

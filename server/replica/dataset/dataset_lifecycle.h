@@ -35,6 +35,8 @@ class DatasetLifecycle {
   bool waits_to_skip() const {
     return !awaits_snapshot() && poison_vote_.blocks_entry(state_.applied_index() + 1);
   }
+  // True if loading() because of work in progress, which ends without an operator or a restart.
+  bool is_rebuilding() const { return loading() && !diverged_ && !waits_to_skip(); }
   // True if the next entry of the log may be applied now.
   bool may_apply() const {
     return !awaits_snapshot() && !diverged_ && !waits_to_skip() &&

@@ -77,6 +77,7 @@ class SnapshotManager {
   // Bytes of the large values that the writer has yet to write. They are copy-on-write, so they
   // take extra memory only once their keys change.
   size_t held_bytes() const { return job_ != nullptr && !abandoned_ ? job_->held_bytes() : 0; }
+  uint64_t bytes_written() const { return job_ != nullptr ? job_->bytes_written() : 0; }
   // While this is set, the file is written as fast as the disk allows.
   void set_urgent(bool urgent) {
     if (job_ != nullptr) job_->set_urgent(urgent || space_ != Space::kAmple);

@@ -9,6 +9,7 @@
 #include "base/memory_ceiling.h"
 #include "storage/data/digest.h"
 #include "storage/data/edit_watcher.h"
+#include "storage/data/exit.h"
 #include "storage/data/keyspace/keyspace_impl.h"
 
 namespace raftkv::data {
@@ -21,7 +22,11 @@ constexpr size_t kParkedAtOnce = 2000;  // about half a millisecond
 
 Keyspace::Keyspace(uint64_t hash_seed, UndoLog* undo, MemoryTotal* total)
     : impl_(std::make_unique<Impl>(hash_seed, undo, total)) {}
-Keyspace::~Keyspace() = default;
+Keyspace::~Keyspace() {
+#ifndef __SANITIZE_ADDRESS__  // LeakSanitizer would report the keys
+  if (process_is_exiting) static_cast<void>(impl_.release());
+#endif
+}
 Keyspace::Keyspace(Keyspace&&) noexcept = default;
 Keyspace& Keyspace::operator=(Keyspace&&) noexcept = default;
 

@@ -47,8 +47,8 @@ struct RocksLogOptions {
   uint64_t disk_slack_bytes = uint64_t{128} << 20;
   // The data directory, without whose identity a restart could not use the log. Empty: none.
   std::string data_dir = {};
-  // recover() calls this periodically, with the index it has reached. May be empty.
-  std::function<void(raft::Index)> progress = {};
+  // recover() calls this after each entry that it has checked. May be empty.
+  std::function<void(uint64_t entries_done, uint64_t entries_total)> progress = {};
   // Where the files are, for tests of failing disks. Null: on the machine. Must outlive the store.
   rocksdb::Env* env = nullptr;
 };

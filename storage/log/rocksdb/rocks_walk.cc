@@ -10,8 +10,6 @@
 namespace raftkv::storage {
 namespace {
 
-constexpr raft::Index kProgressStep = 100'000;
-
 std::unexpected<Error> damage(std::string text) {
   return make_error(ErrorCode::kCorruption, std::move(text));
 }
@@ -37,7 +35,7 @@ Result<> add_record(std::string_view key, std::string_view record, LogRecovery& 
 }  // namespace
 
 Result<> walk_log(const RocksDatabase& database, const LogExtent& extent,
-                  const std::function<void(raft::Index)>& progress, LogRecovery& log) {
+                  const std::function<void(uint64_t, uint64_t)>& progress, LogRecovery& log) {
   rocksdb::ReadOptions options;
   options.verify_checksums = true;
   options.fill_cache = false;
@@ -48,7 +46,8 @@ Result<> walk_log(const RocksDatabase& database, const LogExtent& extent,
   for (it->Seek(rocksdb::Slice(first.data(), first.size())); it->Valid(); it->Next()) {
     RAFTKV_TRY(add_record({it->key().data(), it->key().size()},
                           {it->value().data(), it->value().size()}, log));
-    if (progress && log.last_index() % kProgressStep == 0) progress(log.last_index());
+    const raft::Index before = extent.first_index - 1;
+    if (progress) progress(log.last_index() - before, extent.last_index - before);
   }
   if (!it->status().ok()) {
     const std::string text = fmt::format("could not read the log after entry {}: {}",

@@ -11,9 +11,9 @@
 namespace raftkv::storage {
 
 // Verifies the checksum of every entry of `extent` and adds the entry to `log`. `progress`, which
-// may be empty, is called periodically with the index that was reached. Only kCorruption means
+// may be empty, is as in RocksLogOptions. Only kCorruption means
 // that entries are lost. After other errors they may still be there.
 Result<> walk_log(const RocksDatabase& database, const LogExtent& extent,
-                  const std::function<void(raft::Index)>& progress, LogRecovery& log);
+                  const std::function<void(uint64_t, uint64_t)>& progress, LogRecovery& log);
 
 }  // namespace raftkv::storage

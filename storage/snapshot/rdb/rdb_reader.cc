@@ -198,6 +198,14 @@ bool RdbReader::read_key_of_type(uint8_t type, std::string unsupported,
   expiry_ms_ = std::exchange(next_expiry_ms_, kNoExpiry);
   container_ = {};
   value_ = {};
+  // KeyDB writes version 9, and only decode_value() recognizes its member TTLs.
+  constexpr unsigned kVersionOfKeyDb = 9;
+  if (options_.skips_containers && unsupported.empty() && version_ > kVersionOfKeyDb) {
+    if (const std::optional<bool> skipped = skip_container(*code, input_)) {
+      found = Item::kKey;
+      return *skipped || input_.fail_in("key " + printable_key(key_));
+    }
+  }
   ValueInput value{
       .code = *code,
       .bytes = input_,

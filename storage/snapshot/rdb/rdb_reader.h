@@ -30,6 +30,8 @@ struct RdbReaderOptions {
   bool report_unsupported = false;
   // The file is an append-only file, whose commands begin at offset() after Item::kEnd.
   bool is_preamble = false;
+  // The caller needs no values, so containers are not built where skip_container() applies.
+  bool skips_containers = false;
 };
 
 class RdbReader {

@@ -61,6 +61,21 @@ bool skip_list(RdbInput& in, std::string_view layout) {
   return true;
 }
 
+// `consumer`: the layout of a consumer's name and times.
+bool skip_stream(RdbInput& in, std::string_view consumer) {
+  uint64_t groups = 0;
+  if (!skip_list(in, "ss") || !skip_fields(in, "llllllll") || !in.length(groups, kSkippedValue))
+    return false;
+  for (uint64_t consumers = 0; groups != 0; --groups) {
+    if (!skip_fields(in, "slll") || !skip_list(in, "888l") || !in.length(consumers, kSkippedValue))
+      return false;
+    for (; consumers != 0; --consumers) {
+      if (!skip_fields(in, consumer) || !skip_list(in, "88")) return false;
+    }
+  }
+  return true;
+}
+
 bool skip_count_min_sketch(RdbInput& in) {
   uint64_t width = 0;
   uint64_t depth = 0;
@@ -117,6 +132,42 @@ const UnsupportedType* find_unsupported_type(uint8_t code) {
 }
 
 }  // namespace
+
+std::optional<bool> skip_container(uint8_t code, RdbInput& in) {
+  enum Code : uint8_t {
+    kSet = 2,
+    kHash = 4,
+    kSortedSet = 5,
+    kIntset = 11,
+    kHashListpack = 16,
+    kSortedSetListpack = 17,
+    kQuicklist = 18,
+    kStream = 19,
+    kSetListpack = 20,
+    kStreamWithActiveTimes = 21
+  };
+  switch (code) {
+    case kIntset:
+    case kHashListpack:
+    case kSortedSetListpack:
+    case kSetListpack:
+      return skip_fields(in, "s");
+    case kSet:
+      return skip_list(in, "s");
+    case kHash:
+      return skip_list(in, "ss");
+    case kSortedSet:
+      return skip_list(in, "s8");
+    case kQuicklist:
+      return skip_list(in, "ls");
+    case kStream:
+      return skip_stream(in, "s8");
+    case kStreamWithActiveTimes:
+      return skip_stream(in, "s88");
+    default:
+      return std::nullopt;
+  }
+}
 
 bool skip_module_data(RdbInput& in, std::string& module_name) {
   ModuleReader fields(in);

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 
 #include "storage/snapshot/format/rdb_input.h"
@@ -17,6 +18,10 @@ bool is_unsupported_type(uint8_t code);
 uint32_t cluster_version_of_type(uint8_t code);
 // Skips a value of such a type, and sets `what` (see ValueInput::unsupported).
 [[nodiscard]] bool skip_unsupported_value(uint8_t code, RdbInput& in, std::string& what);
+
+// Skips a hash, list, set, sorted set or stream in one of the common encodings, without validating
+// its elements. Returns nothing, and reads nothing, for any other `code`.
+[[nodiscard]] std::optional<bool> skip_container(uint8_t code, RdbInput& in);
 
 // Skips the data of a module that belongs to no key, and sets `module_name`.
 [[nodiscard]] bool skip_module_data(RdbInput& in, std::string& module_name);

@@ -1,4 +1,4 @@
-"""A restart after a clean stop replays no long log, and SAVE on an idle node has no rate limit."""
+"""A restart after a clean stop replays no long log, and an idle node does not throttle its snapshots."""
 
 import os
 import unittest
@@ -56,3 +56,12 @@ class CleanStop(unittest.TestCase):
             for i in range(16):  # four minutes at that rate
                 self.assertEqual(node.call("SET", f"key:{i}", os.urandom(MIB)), "OK")
             self.assertEqual(node.call("SAVE", timeout=30 * TIME_FACTOR), "OK")
+
+    @pytest.mark.timing
+    def test_an_idle_node_has_no_rate_limit_by_default(self):
+        with Cluster(nodes=1) as cluster:
+            node = cluster.wait_leader()
+            for i in range(128):  # eight seconds at the default rate
+                self.assertEqual(node.call("SETRANGE", f"key:{i}", MIB - 1, "x"), MIB)
+            node.call("BGSAVE")
+            until(lambda: int(node.raft()["raft_snapshot_index"]) > 128, 4, "the snapshot is written")

@@ -5,8 +5,10 @@ import os
 import tempfile
 import unittest
 import urllib.request
+from pathlib import Path
+from unittest import mock
 
-from tests.harness.cluster import HOST, Cluster, patience, until
+from tests.harness.cluster import HOST, ROOT, Cluster, patience, until
 from tests.integration.cluster.founding_test import Unstarted, readiness
 
 LIBRARY = "#!lua name=lib\nredis.register_function('one', function() return 1 end)"
@@ -70,7 +72,8 @@ class Restore(unittest.TestCase):
             # The import stands still while it opens this for reading.
             os.makedirs(node.data_dir)
             os.mkfifo(os.path.join(node.data_dir, "IDENTITY"))
-            node.start()
+            with mock.patch.dict(os.environ, RAFTKV_TEST_LOADING_DELAY_MS="0"):
+                node.start()
 
             def alive():
                 try:
@@ -79,4 +82,14 @@ class Restore(unittest.TestCase):
                     return False
 
             until(alive, 20, "/livez answers")
-            self.assertEqual(readiness(node), (503, "not ready: reading the --import_rdb file\n"))
+            self.assertEqual(readiness(node), (503, "not ready: the node is loading its data\n"))
+
+    def test_a_founder_checks_the_files_of_other_servers_before_the_founding(self):
+        files = sorted(Path(ROOT, "tests/fixtures/rdb").glob("*.rdb"))
+        self.assertTrue(files)
+        for file in files:
+            with self.subTest(file.name), Unstarted(2, [f"--import_rdb={file}"]) as cluster:
+                node = cluster.nodes[0].start()
+                node.expected_to_end = "unsupported" in file.name
+                verdict = "--skip_unsupported" if node.expected_to_end else hashlib.sha256(file.read_bytes()).hexdigest()
+                until(lambda node=node, verdict=verdict: verdict in node.log_text(), 20, verdict)

@@ -6,6 +6,8 @@
 
 #include <filesystem>
 #include <fstream>
+#include <optional>
+#include <tuple>
 
 #include "server/command/cluster/member_context.h"
 #include "server/replica/dataset/start_point.h"
@@ -70,6 +72,20 @@ class ImportRdb : public testing::Test {
     const auto report = import_rdb(options_);
     return report ? "" : report.error().text;
   }
+  void expect_import_equals_load() {
+    std::optional<storage::LoadedSnapshot> imported;
+    options_.on_imported = [&](storage::LoadedSnapshot each) { imported.emplace(std::move(each)); };
+    ASSERT_EQ(refusal(), "");
+    options_.on_imported = nullptr;
+    ASSERT_TRUE(imported.has_value());
+    const auto state_of = [](const storage::LoadedSnapshot& each) {
+      const data::Databases& keys = each.databases;
+      return std::tuple(each.header, each.parts, each.libraries, keys.digest(0), keys.size(),
+                        keys.earliest_expiry(), keys.hash_seed(), keys.count(), keys.unix_epoch(),
+                        keys.cluster_version());
+    };
+    EXPECT_EQ(state_of(*imported), state_of(load(start().snapshot)));
+  }
   storage::Identity identity() { return **storage::peek_identity(options_.data_dir); }
   // The first start of one of two founders, and what it stores when the other has answered.
   void found_with_another_node() {
@@ -102,7 +118,7 @@ TEST_F(ImportRdb, LibrariesOfFunctionsAreLoaded) {
                                               HasSubstr("must be a function")));
     }
   }
-  ASSERT_EQ(refusal(), "");
+  expect_import_equals_load();
   const auto state = decode_loaded_state(load(start().snapshot));
   ASSERT_TRUE(state.has_value()) << state.error();
   const LibrarySet::Callee callee = state->libraries.libraries().find_function("F");
@@ -233,6 +249,14 @@ TEST_F(ImportRdb, ACrashAfterTheRecordNeedsNoFile) {
   std::filesystem::remove(options_.file);
   EXPECT_EQ(refusal(), "");
   EXPECT_FALSE(identity().import_pending);
+}
+
+TEST_F(ImportRdb, TheDatasetIsHandedOverAsItsSnapshotWouldLoad) {
+  write_dump({{"a", data::kNoExpiry}, {"b", 2}});
+  options_.cluster_version = 2;
+  options_.databases = 3;
+  found_with_another_node();
+  expect_import_equals_load();
 }
 
 TEST_F(ImportRdb, AKeyThatComesTwiceIsRefused) {

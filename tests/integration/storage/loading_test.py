@@ -1,0 +1,209 @@
+"""What clients, probes and systemd see while a node loads its data. A preloaded library blocks a read to hold each phase."""
+
+import contextlib
+import os
+import socket
+import time
+import unittest
+import urllib.request
+from pathlib import Path
+from unittest import mock
+
+import pytest
+
+from tests.chaos.chaos_cluster import PROGRAMS
+from tests.harness.certificates import Authority
+from tests.harness.cluster import HOST, SANITIZED, Cluster, patience, until
+from tests.harness.in_folder import READY, InFolder, call
+from tests.harness.wire import Connection, encode
+from tests.integration.operations.health_test import healthy
+
+LOADING = "LOADING Redis is loading the dataset in memory"
+KEYS = 4000
+MIDWAY = 2_000_000  # an offset within any file that has these keys
+FILL = [("SET", f"key:{i}", os.urandom(1000)) for i in range(KEYS)]
+
+
+def persistence(**where):
+    with contextlib.suppress(ConnectionRefusedError, FileNotFoundError):
+        return dict(line.split(":", 1) for line in call("INFO", "persistence", **where).decode().splitlines() if ":" in line)
+    return {}
+
+
+@pytest.mark.own_network
+@unittest.skipIf(SANITIZED, "not applicable: a sanitizer must be the first library")
+class Loading(InFolder):
+    def setUp(self):
+        super().setUp()
+        self.rule = self.home / "blocked"
+        self.enterContext(mock.patch.dict(os.environ, LD_PRELOAD=f"{PROGRAMS}/libchaos_read.so", CHAOS_READ_FILE=str(self.rule)))
+
+    def block(self, path, offset=MIDWAY):
+        self.rule.write_text(f"{path} {offset}")
+        os.environ.pop("RAFTKV_TEST_LOADING_DELAY_MS", None)
+
+    def fill(self, port=6379):
+        with Connection((HOST, port), patience(30)) as client:
+            for first in range(0, KEYS, 200):
+                self.assertEqual(set(client.pipeline(FILL[first : first + 200])), {"OK"})
+
+    def leave_dump(self):
+        with self.redis("--save", "3600 1") as redis:
+            redis.pipeline(FILL)
+
+    def start_under_systemd(self, *words):
+        self.systemd = self.enterContext(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
+        self.systemd.bind(str(self.home / "notify"))
+        self.systemd.settimeout(patience(30))
+        with mock.patch.dict(os.environ, NOTIFY_SOCKET=self.systemd.getsockname()):
+            return self.start(*words, awaited="")
+
+    def hear(self, wanted):
+        """Returns the messages that precede the wanted one."""
+        return list(iter(lambda: self.systemd.recv(4096).decode().partition("=")[0], wanted))
+
+    def start_and_check_loading(self, *words):
+        path = str(self.home / "socket")
+        node = self.start_under_systemd("--unixsocket", path, *words)
+        self.assertNotIn("READY", self.hear("EXTEND_TIMEOUT_USEC"))
+        for port in 6379, 7001, path:
+            self.assertEqual([call("PING", port=port), call("SET", "key:0", "lost", port=port)], [LOADING] * 2)
+            self.assertEqual(persistence(port=port)["loading"], "1")
+        self.assertTrue(healthy(7001))
+        self.assertEqual(urllib.request.urlopen(f"http://{HOST}:8001/livez", timeout=patience(30)).status, 200)
+        self.assertNotIn(READY, node.log())
+        return node
+
+    def wait_until_midway(self):
+        def is_midway():
+            fields = persistence()
+            return 0 < int(fields["loading_loaded_bytes"]) < int(fields["loading_total_bytes"])
+
+        until(is_midway, 30, "INFO shows the progress")
+
+    def finish(self):
+        self.rule.unlink(missing_ok=True)
+        self.hear("READY")
+        self.assertEqual([call("PING"), call("DBSIZE"), call("GET", "key:0")], ["PONG", KEYS, FILL[0][2]])
+
+    def test_an_import_of_a_dump_does_not_read_its_own_snapshot(self):
+        self.leave_dump()
+        self.block("dump.rdb")
+        node = self.start_and_check_loading()
+        self.wait_until_midway()
+        self.block("/snapshots/")
+        self.hear("READY")
+        imported = call("DEBUG", "DIGEST"), call("SCAN", 0, "COUNT", 2 * KEYS)
+        node.kill()
+        node.wait()
+        self.rule.unlink()
+        self.start()
+        self.assertEqual((call("DEBUG", "DIGEST"), sorted(call("KEYS", "*"))), (imported[0], sorted(imported[1][1])))
+
+    def test_an_import_of_an_append_only_file(self):
+        (self.home / "appendonly.aof").write_bytes(b"".join(encode(*command) for command in FILL))
+        self.block("appendonly.aof")
+        self.start_and_check_loading("--appendonly", "yes")
+        self.wait_until_midway()
+        self.finish()
+
+    def test_the_check_of_the_log(self):
+        with self.running("--save", ""):
+            self.fill()
+        self.block("/log/", 0)
+        self.start_and_check_loading("--save", "")
+        self.finish()
+
+    def test_a_client_stays_connected_from_the_load_of_a_snapshot_to_its_first_write(self):
+        with self.running():
+            self.fill()
+        self.block("/snapshots/")
+        node = self.start_under_systemd()
+        until(lambda: "loading the snapshot: " in node.log(), 30, "the log shows the progress")
+        self.assertNotIn("READY", self.hear("EXTEND_TIMEOUT_USEC"))
+        self.wait_until_midway()
+        self.assertEqual([call("PING", port=port) for port in (6379, 7001)], [LOADING] * 2)
+        with Connection((HOST, 6379), patience(30)) as client:
+            self.assertEqual(client.call(*FILL[0]), LOADING)
+            self.rule.unlink()
+            while (reply := client.call(*FILL[0])) == LOADING:
+                pass
+            self.assertEqual(reply, "OK")
+        self.finish()
+
+    def test_the_progress_needs_tls_and_the_password(self):
+        authority = Authority(self.home)
+        pair = authority.issue("node")
+        self.leave_dump()
+        self.block("dump.rdb")
+        ports = "--port 6379 --sentinel_listen=127.0.0.1:26379 --import_rdb=dump.rdb --requirepass sesame".split()
+        self.start_under_systemd(*ports, *authority.server_flags(pair))
+        self.hear("EXTEND_TIMEOUT_USEC")
+        for port in 6379, 26379:
+            self.assertRegex(call("PING", port=port), "^NOTLS")
+            with Connection((HOST, port), patience(30), authority.context(pair)) as client:
+                for command in ("PING",), ("INFO",), ("AUTH", "wrong"), ("HELLO", 2), ("INFO",):
+                    self.assertEqual(client.call(*command), LOADING)
+                self.assertIn(b"proto", client.call("HELLO", 2, "AUTH", "default", "sesame"))
+                self.assertIn(b"loading:1", client.call("INFO"))
+            self.assertEqual(persistence(port=port, login=["sesame"], tls=authority.context(pair))["loading"], "1")
+
+    def test_requests_and_connections_are_limited_during_an_import(self):
+        self.leave_dump()
+        self.block("dump.rdb")
+        self.start_and_check_loading()
+        self.assertEqual(call("SET", "large", "x" * 1_000_000), LOADING)
+        clients = [self.enterContext(Connection((HOST, 6379), patience(30))) for _ in range(600)]
+        self.assertEqual(clients[-1].pipeline([("PING",)] * 1000), [LOADING] * 1000)
+        self.assertTrue(clients[0].closed_within(patience(30)))
+        self.finish()
+
+    def test_a_stop_extends_its_timeout_while_it_writes_the_dump(self):
+        node = self.start_under_systemd()
+        self.hear("READY")
+        self.fill()
+        self.block("/snapshots/", 3_000_000)
+        node.terminate()
+        self.hear("STOPPING")
+        self.hear("EXTEND_TIMEOUT_USEC")
+        self.rule.unlink()
+        self.assertEqual(node.wait(patience(30)), 0)
+
+    def test_a_follower_answers_while_it_discards_an_outdated_load(self):
+        with Cluster(3, ["--log_tail_bytes=0", "--log_tail_entries=0", "--snapshot_log_bytes=1MiB"]) as cluster:
+            leader, follower = cluster.wait_leader(), cluster.followers()[0]
+            self.fill(leader.port)
+            cluster.wait_caught_up(follower)
+            self.assertEqual(follower.call("SAVE"), "OK")
+            last = int(leader.raft()["raft_applied_index"])
+            follower.kill()
+            for _ in range(3):  # more than the leader retains for a follower
+                self.fill(leader.port)
+            self.assertEqual(leader.call("SAVE"), "OK")
+            until(lambda: int(leader.raft()["raft_first_index"]) > last + 1, 30, "the log is compacted")
+            newest = max(Path(follower.data_dir, "snapshots").resolve().glob("*.rdb"), key=os.path.getmtime)
+            self.rule.write_text(f"{newest} {MIDWAY}")
+            earlier = len(follower.log_text())
+            follower.start()
+            until(lambda: "installed the snapshot" in follower.log_text()[earlier:], 30, "a newer snapshot arrives")
+            self.assertEqual(follower.call("PING"), LOADING)
+            self.rule.unlink()
+            cluster.wait_caught_up(follower)
+
+    @pytest.mark.timing
+    def test_every_probe_is_answered_within_a_second_until_the_replay_has_ended(self):
+        with self.running("--save", ""):
+            for _ in range(150):
+                call("EVAL", "for i = 1, 100 do redis.call('BITOP', 'NOT', 'b', 'a') redis.call('SETRANGE', 'a', 1e6, i) end", 0)
+        self.start("--save", "", awaited="")
+        progress = set()
+
+        def has_loaded():
+            began = time.monotonic()
+            fields = persistence()
+            self.assertLess(time.monotonic() - began, 1)
+            progress.add(fields.get("loading_loaded_bytes"))
+            return fields.get("loading") == "0"
+
+        until(has_loaded, 60, "the replay has ended")
+        self.assertGreater(len(progress - {None}), 1)
