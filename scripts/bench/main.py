@@ -8,7 +8,7 @@ import shutil
 import signal
 import sys
 
-from scripts.bench import containers, cost, disk, features, hit_rate, instructions, round_trips, shards, sidecar, snapshot, steady, table, waits
+from scripts.bench import containers, cost, disk, features, hit_rate, instructions, round_trips, scale, shards, sidecar, snapshot, steady, table, waits
 from tests.harness.cluster import BUILD_DIR
 
 COMMANDS = {
@@ -25,6 +25,7 @@ COMMANDS = {
     "changes": features.changes,
     "restore": features.restore,
     "snapshot": snapshot.run,
+    "scale": scale.run,
     "round_trips": round_trips.run,
     "waits": waits.run,
     "hit_rate": hit_rate.run,
@@ -71,12 +72,17 @@ def rates(text):
     return [positive(int)(rate) for rate in text.split(",")]
 
 
+def sizes(text):
+    return [positive(float)(size) for size in text.split(",")]
+
+
 # The type, the placeholder and the help of each option.
 OPTIONS = {
     "loads": (regex, "REGEX", "only the rows whose names match, such as '^SET c50$|lease'"),
     "delays_ms": (numbers, "LIST", "what is added to each sync; a table for each number"),
     "delay_ms": (float, "MS", "what is added to each sync"),
     "rates": (rates, "LIST", "requests per second"),
+    "gigabytes": (sizes, "LIST", "the approximate sizes of the datasets in memory"),
     "rounds": (positive(int), "N", "how often each figure is measured"),
     "seconds": (positive(float), "S", "the mean duration of one run"),
     "nodes": (positive(int), "N", "the size of the cluster"),

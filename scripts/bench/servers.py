@@ -1,8 +1,10 @@
 """The servers under test. Both kinds are context managers with a name, port(), pids() and call()."""
 
+import contextlib
 import ctypes
 import functools
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -16,6 +18,7 @@ from tests.harness.wire import Connection, ErrorReply
 # A rewrite of the append-only file would go on during the turn of another server, and it would delay BGSAVE.
 SYNC_ALWAYS = ("--appendonly", "yes", "--appendfsync", "always", "--auto-aof-rewrite-percentage", "0")
 VALUE_BYTES = 64
+LOAD_S_MAX = 3600  # for loading or saving a dataset
 
 
 def temporary_folder():
@@ -73,7 +76,7 @@ class Peer:
             stdout=subprocess.DEVNULL,
             preexec_fn=die_with_parent,
         )
-        until(lambda: self.process.poll() is not None or redis_answers(self.port()), 120, f"{self.program} answers", pause=0.005)
+        until(lambda: self.process.poll() is not None or redis_answers(self.port()), LOAD_S_MAX, f"{self.program} answers", pause=0.005)
         if self.process.returncode is not None:
             raise SystemExit(f"{self.program} ended at its start, with exit code {self.process.returncode}")
 
@@ -103,11 +106,21 @@ class BenchNode(Node):
 
 class RaftKV(Cluster):
     name = "RaftKV"
+    node_class = BenchNode
 
-    def __init__(self, nodes, flags, program=SERVER, environment=None, single=False):
-        super().__init__(nodes, flags, single=single)
+    def __init__(self, nodes, flags, program=SERVER, environment=None, single=False, spare=0):
+        super().__init__(nodes, flags, single=single, spare=spare)
         self.launcher = ["/usr/bin/env", *(f"{key}={value}" for key, value in (environment or {}).items()), program]
-        self.nodes = [BenchNode(self, node.id, node.port, node.home) for node in self.nodes]
+
+    @contextlib.contextmanager
+    def unstarted(self):
+        """Like the cluster's own context manager, but the caller starts the nodes."""
+        try:
+            yield self
+        except BaseException:
+            self.close(keep=True)
+            raise
+        self.close()
 
     def close(self, keep=False):
         """The data and the logs stay after a failure of the cluster, but not after an interruption."""
@@ -121,12 +134,37 @@ class RaftKV(Cluster):
         return [node.process.pid for node in (self.wait_leader(), *self.followers())]
 
 
+class RedisStyleNode(BenchNode):
+    def arguments(self):
+        if self.join:
+            return super().arguments()
+        own = [word for word in super().arguments() if not word.startswith(("--cluster=", "--data_dir="))]
+        return [*own, "--dir", self.home, "--bind", HOST, "--port", str(self.single_port), "--save", ""]
+
+
+class RedisReplacement(RaftKV):
+    """One node that is started like Redis. It imports and writes the dump.rdb in its `home`."""
+
+    node_class = RedisStyleNode
+
+    def __init__(self, flags, spare=0):
+        super().__init__(1, flags, spare=spare)
+        node = self.nodes[0]
+        node.data_dir = os.path.join(node.home, "raftkv-data")
+        os.makedirs(node.home)
+
+
 def connect(server):
     return Connection((HOST, server.port()), timeout=300)
 
 
 def info(server, section):
     return dict(line.split(":", 1) for line in server.call("INFO", section).decode().splitlines() if ":" in line)
+
+
+def key_count(server):
+    """Unlike DBSIZE, this also works on a follower."""
+    return sum(int(re.match(r"keys=(\d+)", database)[1]) for database in info(server, "keyspace").values())
 
 
 def cpu_s(pid):

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from scripts.bench.load import cli_bench
 from scripts.bench.report import machine, print_header, print_row, progress, spread
-from scripts.bench.servers import Peer, RaftKV, fill_strings, info
+from scripts.bench.servers import LOAD_S_MAX, Peer, RaftKV, fill_strings, info
 from tests.harness.cluster import until
 from tests.harness.wire import ConnectionLost, ErrorReply
 
@@ -52,7 +52,7 @@ def save(nodes, after_s=0):
         if isinstance(reply := node.call("BGSAVE"), ErrorReply):
             raise RuntimeError(f"BGSAVE: {reply}")
     for node in nodes:
-        until(lambda: info(node, "persistence")["rdb_bgsave_in_progress"] == "0", 300, "the snapshot is written")
+        until(lambda: info(node, "persistence")["rdb_bgsave_in_progress"] == "0", LOAD_S_MAX, "the snapshot is written")
         if info(node, "persistence")["rdb_last_bgsave_status"] != "ok":
             raise RuntimeError("the snapshot failed")
     return time.monotonic() - began

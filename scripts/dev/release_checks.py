@@ -100,6 +100,9 @@ def all_checks():
                 ("root", "cgroup v1 or RAFTKV_CGROUP"), (30, 4))
     # At the default speed, ten minutes write too little data for a verdict.
     yield Check("soak", "scripts/dev/soak.sh {}", sizes=("--minutes 120", "--minutes 10 --speed 3"))
+    # GitHub's runners have too little disk space.
+    yield Check("scale-cluster", "scripts/dev/scale.sh cluster --gigabytes {}", sizes=(1.5, 0.4), images=())
+    yield Check("scale-single", "scripts/dev/scale.sh single --gigabytes {}", sizes=(10, 2), images=())
     yield Check("fuzz", "scripts/dev/fuzz.sh {}", sizes=(600, 35))  # seconds for each target
     yield Check("migration", "scripts/dev/migration.sh --keys {0} && scripts/dev/migration.sh --cluster --keys {0}",
                 sizes=(1000000, 300000))

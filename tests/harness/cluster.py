@@ -295,6 +295,7 @@ class Cluster:
     """A cluster of N nodes. Use it as a context manager. After an exception its folder is kept, and its name is
     printed."""
 
+    node_class = Node
     _live = set()
 
     def __init__(self, nodes=5, flags=(), home=None, spare=0, password=None, single=False, sentinel=False, tls=None, start_s=20):
@@ -327,7 +328,7 @@ class Cluster:
             f"{i}@{HOST}:{base + i - 1}@{HOST}:{base + i - 1 + PEER_OFFSET}" for i in range(1, nodes + 1)
         )
         self.nodes = [
-            Node(self, i, base + i - 1, os.path.join(self.home, f"n{i}")) for i in range(1, nodes + 1)
+            self.node_class(self, i, base + i - 1, os.path.join(self.home, f"n{i}")) for i in range(1, nodes + 1)
         ]
         self.addresses = [node.address for node in self.nodes]
 
@@ -344,7 +345,7 @@ class Cluster:
         """Makes and starts a node that waits to be added. It uses one of the spare ports (`spare`), or that of a
         stopped node, which it replaces in `nodes`."""
         port = port or self.spare_ports.pop(0)
-        node = Node(self, node_id, port, os.path.join(self.home, f"n{node_id}"), join=True)
+        node = self.node_class(self, node_id, port, os.path.join(self.home, f"n{node_id}"), join=True)
         self.nodes = [other for other in self.nodes if other.port != port] + [node]
         self.addresses = [other.address for other in self.nodes]
         return node.start()

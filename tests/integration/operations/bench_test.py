@@ -10,11 +10,13 @@ from pathlib import Path
 from unittest import mock
 from xml.etree import ElementTree
 
+import pytest
+
 from scripts.bench.load import GET, Load, Target, measure
 from scripts.bench.main import COMMANDS
 from scripts.bench.servers import Peer, RaftKV, fill_strings, info, slow_sync_environment
 from scripts.bench.shards import DISK_BYTES_PER_S, writes_per_s
-from tests.harness.cluster import BUILD_DIR, SCRIPTS, SERVER, patience
+from tests.harness.cluster import BUILD_DIR, ONE_LEADER, SCRIPTS, SERVER, patience
 
 TIME_OF_SYNCS = """
 import os, sys, time
@@ -82,6 +84,14 @@ class Bench(unittest.TestCase):
         table = self.bench("sidecar", "--loads", "^SET c50$", "--rounds", 1, "--seconds", 0.02, "--keys", 1000, "--kills", 1, "--dir", self.folder)
         for row in ("kill -9, ms", "idle connections, MB", "through the sidecar", "SET c50"):
             self.assertRegex(table, rf"{row} \| [1-9]")
+
+    @pytest.mark.long
+    def test_the_costs_of_a_dataset_are_given_beside_the_peer_and_per_gigabyte(self):
+        tables = self.bench("scale", "--gigabytes", 0.001, "--rounds", 1, "--dir", self.folder, "--", *ONE_LEADER)
+        self.assertIn("| strings, 10,000 keys | mixed, 1,152 keys |", tables)
+        self.assertRegex(tables, r"restart, s \| [\d.]+ / [\d.]+ \(")
+        self.assertRegex(tables.partition("per GB")[2], r"snapshot file, GB \| 0\.[1-9]")
+        self.assertEqual(list(self.folder.iterdir()), [])
 
     def test_a_wrong_server_flag_is_reported_without_a_traceback(self):
         said = self.bench("--delays_ms", 0, "--dir", self.folder, "--", "--bogus", code=1)
