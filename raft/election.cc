@@ -27,10 +27,9 @@ bool Election::may_campaign(Fitness worst) const {
   return core_.fitness() <= worst && core_.members.votes_since(core_.commit(), core_.self());
 }
 
-// A rating worse than kSlow merely repeats an earlier value of this node's own fitness.
 bool Election::lets_others_go_first() const {
   return !is_only_voter() &&
-         (core_.fitness() != Fitness::kFit || core_.rating_of(core_.self()) == Fitness::kSlow);
+         std::max(core_.fitness(), core_.rating_of(core_.self())) != Fitness::kFit;
 }
 
 void Election::set_timer(uint64_t timeout_us) {

@@ -405,7 +405,8 @@ void Leader::append_peer_status(std::vector<PeerStatus>& status) const {
                       .active = peer.active(core_.now, core_.options),
                       .silent_us = core_.now - peer.last_heard(),
                       .round = peer.answered_round(),
-                      .inflight_messages = peer.inflight_messages()});
+                      .inflight_messages = peer.inflight_messages(),
+                      .rating = core_.rating_of(peer.id())});
   }
 }
 

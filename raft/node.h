@@ -163,6 +163,7 @@ struct PeerStatus {
   uint64_t silent_us = 0;     // since its last reply
   uint64_t round = 0;         // the newest round of heartbeats of this term that it has answered
   size_t inflight_messages = 0;
+  Fitness rating = Fitness::kFit;  // see Node::set_ratings()
 };
 
 struct Status {

@@ -17,6 +17,20 @@ bool is_responsive_voter(const MemberStatus& member) {
          member.silent_us < kFreshReportUs;
 }
 
+raft::Fitness rate_speed(const MemberStatus& member, const ClusterStatus& cluster) {
+  const bool slow = member.behind_s > kSlowLagSeconds ||
+                    member.report->disk_wait_us >= kSevereLatencyUs || member.report->link_flaps ||
+                    bottleneck(member, cluster);
+  return slow ? raft::Fitness::kSlow : raft::Fitness::kFit;
+}
+
+// Releases before 1.3 omit some or all of these causes from the fitness that they report.
+raft::Fitness reported_fitness(const NodeReport& node) {
+  using enum raft::Fitness;
+  if (node.repairing || node.files_lost || node.hangs_for_us != 0) return kUnfit;
+  return std::max(node.fitness, node.loading || node.disk_full ? kImpaired : kFit);
+}
+
 }  // namespace
 
 std::string_view resource_name(Resource resource) {
@@ -29,7 +43,7 @@ std::optional<Resource> bottleneck(const MemberStatus& member, const MemberStatu
     return std::nullopt;
   const NodeSpeed& own = *member.report->speed;
   const NodeSpeed& theirs = *other.report->speed;
-  const auto much_worse = [&](uint64_t NodeSpeed::* value, uint64_t threshold) {
+  const auto much_worse = [&](uint64_t NodeSpeed::*value, uint64_t threshold) {
     return own.*value >= std::max(threshold, kMuchSlowerFactor * theirs.*value);
   };
   const bool load_would_follow =
@@ -66,20 +80,18 @@ bool own_disk_seems_faster_than_leaders(const ClusterStatus& cluster) {
 raft::Fitness rate_fitness(const MemberStatus& member, const ClusterStatus& cluster) {
   using enum raft::Fitness;
   if (!is_responsive_voter(member)) return kUnfit;
-  // Releases before 1.2 do not report their fitness, only some of its causes.
-  const NodeReport& node = *member.report;
-  if (node.repairing || node.files_lost || node.hangs_for_us != 0) return kUnfit;
-  const bool impaired = node.loading || node.disk_full || !node.unreachable_peers.empty() ||
-                        member.behind_s > kImpairedLagSeconds;
-  const bool slow = member.behind_s > kSlowLagSeconds || node.disk_wait_us >= kSevereLatencyUs ||
-                    node.link_flaps || bottleneck(member, cluster);
-  return std::max(node.fitness, impaired ? kImpaired : slow ? kSlow : kFit);
+  const bool cut_off =
+      !member.report->unreachable_peers.empty() || member.behind_s > kImpairedLagSeconds;
+  return std::max(reported_fitness(*member.report),
+                  cut_off ? kImpaired : rate_speed(member, cluster));
 }
 
 std::map<uint64_t, raft::Fitness> rate_fitness(const ClusterStatus& cluster) {
   std::map<uint64_t, raft::Fitness> ratings;
-  for (const MemberStatus& member : cluster.members)
-    ratings[member.id] = rate_fitness(member, cluster);
+  for (const MemberStatus& member : cluster.members) {
+    ratings[member.id] =
+        member.id == cluster.self ? rate_speed(member, cluster) : rate_fitness(member, cluster);
+  }
   return ratings;
 }
 

@@ -27,7 +27,8 @@ std::optional<Resource> bottleneck(const MemberStatus& member, const MemberStatu
 std::optional<Resource> bottleneck(const MemberStatus& member, const ClusterStatus& cluster);
 
 raft::Fitness rate_fitness(const MemberStatus& member, const ClusterStatus& cluster);
-// The ratings of all members, by node ID.
+// The ratings of all members, by node ID. This node is rated only for its speed, because the Raft
+// core has a more recent value of its fitness than the report does.
 std::map<uint64_t, raft::Fitness> rate_fitness(const ClusterStatus& cluster);
 
 // True if the leader may hand over to this node because of their disks.

@@ -98,7 +98,7 @@ bool Replica::run_maintenance() {
 // Decides whether new writes must wait, and rolls back writes whose commit has stalled. This
 // follows run_maintenance(), so that writes do not wait for a snapshot that has just begun.
 void Replica::throttle_writes() {
-  replay_lag_.advance();
+  replay_lag_.advance(applier_.backlog_us());
   // A series of ACL changes must not outrun the followers' acknowledgements.
   executor_.hold_writes(defragmenter_.holds_writes() || replay_lag_.holds_writes() ||
                         memory_.waits_for_garbage() || access_.has_unannounced_change());
@@ -172,6 +172,8 @@ void Replica::release_lost_slots() {
 // Runs the leader's periodic work.
 void Replica::lead() {
   leadership_.transfer_if_disk_full();
+  if (!executor_.is_ready_leader() && dataset_.fitness() == raft::Fitness::kImpaired)
+    leadership_.transfer_to_ready_voter();
   if (!leadership_.transferring()) promote_learner();
   executor_.advance();
   sidecar_links_.log_cutoffs();
@@ -207,8 +209,9 @@ bool Replica::work_in_background() {
   constexpr size_t kFreeingSteps = 32;
   bool more = dataset_.advance_snapshot();
   more |= digests_.advance();
-  const bool freeing = state_.databases().work_slice(kFreeingSteps);
-  more |= freeing;
+  const bool postponed = consensus_.ports().postpones_freeing();
+  const bool freeing = postponed || state_.databases().work_slice(kFreeingSteps);
+  more |= freeing && !postponed;
   if (!freeing) dataset_.on_garbage_freed();
   memory_.set_freeing(freeing);
   defragmenter_.set_unreachable_data(freeing || dataset_.awaits_snapshot());

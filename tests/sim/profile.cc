@@ -210,6 +210,7 @@ Profile Profile::of_seed(uint64_t seed) {
 Profile Profile::with_liveness(uint64_t seed) {
   Profile profile = of_seed(seed);
   profile.liveness = true;
+  profile.slow_phases = 0.03;
   profile.duration_us /= 2;
   profile.clock_drift_ppm_max = 10'000;
   profile.delay_us_max = std::min<uint64_t>(profile.delay_us_max, 20'000);

@@ -79,7 +79,8 @@ struct Profile {
   double stuns = 0;             // a leader is cut off, and stopped in the middle of a turn
   double crashes_at_write = 0;  // the node ends shortly after its next write was handed to its disk
   double pauses = 0;
-  double slow_nodes = 0;  // chance that a node takes many times as long for each turn
+  double slow_phases = 0;  // a node's load, replay, snapshot installation or freeing stalls
+  double slow_nodes = 0;   // chance that a node takes many times as long for each turn
   // Chance, for each other node, that it gets the report that a node is down.
   double down_reports = 0;
   double false_down_reports = 0;  // the leader is reported down although it runs

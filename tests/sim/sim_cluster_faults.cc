@@ -70,6 +70,10 @@ void SimCluster::fault_of(SimNode& node) {
     trace_.say("node {} is asked to hand over leadership", node.id());
     node.enqueue([&node] { node.replica().leadership().transfer(0); });
   }
+  if (profile_.slow_phases > 0 && random.chance(profile_.slow_phases)) {
+    const auto phase = static_cast<Phase>(random.below(kPhaseNames.size()));
+    node.stall(phase, random.below(profile_.duration_us));
+  }
   disk_faults(node);
 }
 

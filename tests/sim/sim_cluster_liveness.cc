@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <utility>
 
 #include "tests/sim/sim_cluster.h"
 
@@ -15,6 +16,7 @@ constexpr uint64_t kLivenessPollUs = 20'000;
 constexpr uint64_t kOneWayDelayUsMax = 500'000;
 constexpr uint64_t kStarvedPauseUsMax = 100'000;
 constexpr uint64_t kStarvedRunUs = 25'000;
+constexpr uint64_t kEndlessUs = 100 * kLivenessBoundUs;
 
 // Writes a key and reads it back. Records when the newest successful pair was sent.
 class ServiceProbe final : public Workload {
@@ -45,13 +47,9 @@ void SimCluster::check_liveness() {
   link_delay_us_.clear();
   // Most workloads would only time out from now on.
   for (auto& client : clients_) client->stop();
-  for (int i = 0; i < 2; ++i) {
-    std::vector<std::unique_ptr<Workload>> workloads;
-    workloads.push_back(std::make_unique<ServiceProbe>(world_, served_since_us_));
-    add_client(std::move(workloads),
-               {.think_us_max = 200'000, .patience_us = kLivenessBoundUs / 6});
-    clients_.back()->start();
-  }
+  for (int i = 0; i < 2; ++i) add_probe(/*think_us_max=*/200'000);
+  if (!check_slow_phase()) return;
+
   const uint64_t common_sync_us =
       world_.random().chance(0.3) ? world_.random().below(profile_.node.options.raft.disk_stall_us)
                                   : 0;
@@ -65,6 +63,15 @@ void SimCluster::check_liveness() {
   faults_persist_ = false;
   for (auto& node : nodes_) node->set_sync_us(profile_.node.disk.sync_us_max);
   heal();
+}
+
+SimClient& SimCluster::add_probe(uint64_t think_us_max) {
+  std::vector<std::unique_ptr<Workload>> workloads;
+  workloads.push_back(std::make_unique<ServiceProbe>(world_, served_since_us_));
+  add_client(std::move(workloads),
+             {.think_us_max = think_us_max, .patience_us = kLivenessBoundUs / 6});
+  clients_.back()->start();
+  return *clients_.back();
 }
 
 // `common_sync_us`: the latency of all disks; 0 if they differ.
@@ -159,15 +166,10 @@ std::vector<raft::NodeId> SimCluster::running_voters() const {
   return voters;
 }
 
-// The quorum comes to depend on a follower that needs the leader's snapshot, which is damaged.
-bool SimCluster::check_damaged_snapshot() {
-  const size_t quorum = members_.membership.voters.size() / 2 + 1;
-  std::vector<raft::NodeId> followers = running_voters();
-  if (followers.size() <= quorum) return true;
-  std::erase(followers, leader()->id());
-  SimNode& lagging = *nodes_[followers.front() - 1];
+// Stops the follower, and compacts the leader's log so that the follower will need a snapshot.
+bool SimCluster::leave_behind(SimNode& follower) {
   const raft::Index needed = leader()->raft_status().last + 1;
-  lagging.crash();
+  follower.crash();
   const auto is_compacted = [&] {
     SimNode* const leads = leader();
     if (leads == nullptr || leads->applied_index() < needed) return false;
@@ -184,7 +186,17 @@ bool SimCluster::check_damaged_snapshot() {
     });
     return false;
   };
-  if (!run_until(is_compacted, "the log was not compacted")) return false;
+  return run_until(is_compacted, "the log was not compacted");
+}
+
+// The quorum comes to depend on a follower that needs the leader's snapshot, which is damaged.
+bool SimCluster::check_damaged_snapshot() {
+  const size_t quorum = members_.membership.voters.size() / 2 + 1;
+  std::vector<raft::NodeId> followers = running_voters();
+  if (followers.size() <= quorum) return true;
+  std::erase(followers, leader()->id());
+  SimNode& lagging = *nodes_[followers.front() - 1];
+  if (!leave_behind(lagging)) return false;
   trace_.say("the snapshot of node {} is damaged", leader()->id());
   if (leader()->damage_snapshot()) ++totals_.flipped_bits;
   followers = running_voters();
@@ -213,6 +225,151 @@ bool SimCluster::check_failover() {
     if (random.chance(0.3)) break;
   }
   return await_service("service did not resume after the leader failed");
+}
+
+// --- slow phases -------------------------------------------------------------------------------
+
+// The ways in which a leader is replaced. A shutdown and leader_priority use the two transfers.
+enum class SimCluster::Succession : uint8_t {
+  kTransfer,
+  kTransferToSlowNode,  // which must decline; a transfer to any node follows
+  kRemoval,
+  kCrash,
+  kCrashWithUnequalLogs,  // only the slow node has the last entries
+  kPartition,
+  kFullDisk,
+  kHungDisk,
+  kHungMainThread,
+  kCount,
+};
+
+// A ready voter must succeed the leader, however long another voter's load, replay, snapshot
+// installation or freeing takes.
+bool SimCluster::check_slow_phase() {
+  if (!await_service("service did not resume") ||
+      !run_until([this] { return is_stable(); }, "a member did not catch up"))
+    return false;
+  std::vector<raft::NodeId> followers = running_voters();
+  std::erase(followers, leader()->id());
+  if (followers.size() <= members_.membership.voters.size() / 2) return true;
+  Random& random = world_.random();
+  SimNode& slow = *nodes_[followers[random.below(followers.size())] - 1];
+  const Phase phase =
+      random.chance(0.3) ? Phase::kReplay : static_cast<Phase>(random.below(kPhaseNames.size()));
+
+  // The network keeps messages in order, so only the leader can cause the followers' logs to
+  // differ.
+  const uint64_t delay_us_max = std::exchange(profile_.delay_us_max, 20);
+  cuts_in_flight_ = false;
+  // The slow node acknowledges entries before the ready followers do.
+  for (auto& node : nodes_)
+    node->set_sync_us(node.get() == &slow || node.get() == leader() ? 5'000 : 8'000);
+  if (!enter_phase(slow, phase) || !check_succession(slow, phase)) return false;
+  profile_.delay_us_max = delay_us_max;
+  return true;
+}
+
+bool SimCluster::enter_phase(SimNode& follower, Phase phase) {
+  Random& random = world_.random();
+  const bool needs_snapshot = phase == Phase::kInstall || phase == Phase::kFree ||
+                              (phase == Phase::kLoad && follower.raft_status().snapshot_index == 0);
+  if (!needs_snapshot) {
+    follower.crash();
+  } else if (!leave_behind(follower)) {
+    return false;
+  }
+  // A long load leaves a long replay.
+  if (random.chance(0.5)) follower.stall(Phase::kLoad, random.below(6'000'000));
+  follower.stall(phase, kEndlessUs);
+  follower.start();
+  return await_service("service did not continue while a follower started") &&
+         run_until([&] { return follower.is_in(phase) && leader() != nullptr; },
+                   "a slow phase did not begin");
+}
+
+SimCluster::Succession SimCluster::draw_succession(Phase phase) {
+  using enum Succession;
+  const auto how = static_cast<Succession>(world_.random().below(static_cast<uint64_t>(kCount)));
+  // Without a dataset, the node with the longest log cannot lead, and no other node can be elected.
+  if (how == kCrashWithUnequalLogs && phase != Phase::kReplay) return kCrash;
+  const size_t voters = members_.membership.voters.size();
+  const bool may_shrink = profile_.changes > 0 && voters > 3 && running_voters().size() == voters;
+  return how == kRemoval && !may_shrink ? kCrash : how;
+}
+
+void SimCluster::depose(SimNode& old, SimNode& slow, Succession how) {
+  using enum Succession;
+  const auto transfer = [&old](raft::NodeId target) {
+    old.enqueue([&old, target] { old.replica().leadership().transfer(target); });
+  };
+  const raft::Options& options = profile_.node.options.raft;
+  switch (how) {
+    case kTransferToSlowNode:
+      transfer(slow.id());
+      world_.run_until(world_.now_us() + 2 * options.election_timeout_us);
+      run_until([&old] { return !old.replica().leadership().transferring(); },
+                "a transfer did not end");
+      return transfer(0);
+    case kTransfer:
+      return transfer(0);
+    case kRemoval:
+      return old.ask_for({.kind = raft::MemberChange::Kind::kRemove, .id = old.id()});
+    case kCrashWithUnequalLogs:
+      for (auto& node : nodes_) {
+        if (node.get() != &slow) cut_.insert({old.id(), node->id()});
+      }
+      world_.run_until(world_.now_us() + options.election_timeout_us / 2);
+      return old.crash();
+    case kCrash:
+      return old.crash();
+    case kPartition:
+      for (auto& node : nodes_) cut_.insert({old.id(), node->id()});
+      return deafen(old.id());
+    case kFullDisk:
+      return old.set_disk_full(true);
+    case kHungDisk:
+      return old.hang_disk(3 * options.disk_stall_us);
+    case kHungMainThread:
+      return old.hang_main_thread(profile_.node.options.main_stall_us +
+                                  10 * options.election_timeout_us);
+    case kCount:
+      std::unreachable();
+  }
+}
+
+bool SimCluster::check_succession(SimNode& slow, Phase phase) {
+  SimNode& old = *leader();
+  // The leader is replaced while batches follow each other without a pause.
+  for (int i = 0; i < 4; ++i) {
+    world_.after(400'000, [&probe = add_probe(/*think_us_max=*/20'000)] { probe.stop(); });
+  }
+  world_.run_until(world_.now_us() + 300'000);
+  const Succession how = draw_succession(phase);
+  const raft::Term term = old.raft_status().term;
+  const uint64_t campaigns = slow.raft_status().elections_started;
+  const bool is_slow = slow.is_in(phase);  // a snapshot may have replaced the backlog
+  ++totals_.slow_successions;
+  trace_.say("node {} is to lose its leadership (succession {})", old.id(), static_cast<int>(how));
+  depose(old, slow, how);
+
+  const auto ready_node_leads = [&] {
+    const SimNode* const leads = leader();
+    return leads != nullptr && leads != &slow && leads->raft_status().term > term;
+  };
+  const std::string during =
+      fmt::format(" while node {} was {}", slow.id(), kPhaseNames[static_cast<size_t>(phase)]);
+  if (!run_until(ready_node_leads, ("no ready node took over" + during).c_str())) return false;
+  if (how <= Succession::kRemoval && is_slow && slow.raft_status().elections_started != campaigns)
+    fail("a transfer went to the wrong node" + during);
+  // Until it has installed the snapshot, the slow node cannot be part of a quorum for writes.
+  if (phase != Phase::kInstall && !await_service(("service did not resume" + during).c_str()))
+    return false;
+
+  slow.stop_faults();
+  old.stop_faults();
+  mend();
+  if (!old.up() && how != Succession::kRemoval) old.start();
+  return failure_.empty();
 }
 
 }  // namespace raftkv::sim

@@ -129,7 +129,7 @@ void SimNode::crash() {
   snapshots_.crash();
   install_.reset();
   transferred_.clear();
-  writing_snapshots_ = false;
+  writing_snapshots_ = frees_data_ = false;
   replica_.reset();
   inputs_.clear();
   away_.reset();

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <algorithm>
+#include <array>
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -36,6 +37,15 @@ struct DiskProfile {
   // The longest time that it takes to write the file of a snapshot, and to load it.
   uint64_t snapshot_us_max = 20'000;
 };
+
+// The work whose duration grows with the dataset.
+enum class Phase : uint8_t {
+  kLoad,
+  kReplay,
+  kInstall,  // checking a received snapshot, before the node accepts it
+  kFree,     // freeing the data that a received snapshot replaces
+};
+inline constexpr std::array kPhaseNames = {"loading", "replaying", "installing", "freeing"};
 
 // A snapshot's file on its way to another node.
 struct SnapshotTransfer {
@@ -161,12 +171,21 @@ class SimNode final : public server::ReplicaPorts, public server::ReplicaEvents 
   }
   // The main thread goes away for long in its next turn.
   void go_away_next() { away_next_ = true; }
+  // The main thread is blocked for this long in its next turn.
+  void hang_main_thread(uint64_t us) {
+    away_next_ = true;
+    next_hang_us_ = us;
+  }
+  // The phase makes no progress for this long from now, even if the process restarts.
+  void stall(Phase phase, uint64_t us);
+  bool is_in(Phase phase) const;
   // Ends the faults of this node.
   void stop_faults() {
     faults_ended_ = true;
     profile_.stops_in_turn = profile_.absences = profile_.memory_stops = 0;
     set_disk_full(false);
     hung_until_us_ = 0;
+    stalled_until_us_ = {};
     // If snapshots are as slow as the slowest, and due after a few entries, nodes would not catch
     // up in time.
     profile_.disk.snapshot_us_max = std::min<uint64_t>(profile_.disk.snapshot_us_max, 50'000);
@@ -265,6 +284,8 @@ class SimNode final : public server::ReplicaPorts, public server::ReplicaEvents 
   }
   server::Member reached(const server::Member& logged) const override;
   void persist(raft::DiskWrite persist) override;
+  bool postpones_replay() const override { return is_stalled(Phase::kReplay); }
+  bool postpones_freeing() const override { return frees_data_ && is_stalled(Phase::kFree); }
   raft::MonotonicUs now_monotonic_us() override;
   uint64_t now_wall_us() override;
   server::ReplicaEvents& event_log() override { return *this; }
@@ -291,6 +312,13 @@ class SimNode final : public server::ReplicaPorts, public server::ReplicaEvents 
   void arm_timer();
   void start_sync();
   void sync_group(size_t group);
+  bool is_stalled(Phase phase) const {
+    return world_.now_us() < stalled_until_us_[static_cast<size_t>(phase)];
+  }
+  // Runs `input` in a turn after `us`, and after any stall of the phase, if the process still
+  // lives.
+  void finish_phase(Phase phase, uint64_t us, std::function<void()> input);
+  void wake_after_stall(Phase phase);
   void load(storage::SnapshotId id);
   void install();
   void fail_install();
@@ -338,6 +366,8 @@ class SimNode final : public server::ReplicaPorts, public server::ReplicaEvents 
   std::map<raft::NodeId, std::pair<raft::Term, raft::Index>> transferred_;
   std::map<raft::NodeId, uint64_t> transfers_begun_;
   bool writing_snapshots_ = false;  // the next step of the writers is scheduled
+  bool frees_data_ = false;         // a snapshot is installed, but its load has not begun
+  std::array<uint64_t, kPhaseNames.size()> stalled_until_us_{};
   bool damaged_ = false;
   bool differences_expected_ = false;
   bool discard_ = false;                 // the next start begins without the data
@@ -359,6 +389,7 @@ class SimNode final : public server::ReplicaPorts, public server::ReplicaEvents 
   bool stops_next_ = false;
   bool away_next_ = false;
   uint64_t next_stop_us_ = 0;
+  uint64_t next_hang_us_ = 0;
   std::function<void()> after_stop_;
   uint64_t timer_at_us_ = 0;
   uint64_t sleepless_turns_ = 0;  // in a row: without input or work, but with a timer that is due

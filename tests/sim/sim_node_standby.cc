@@ -21,8 +21,11 @@ constexpr uint64_t kLongAbsenceUs = 3'000'000;
 void SimNode::go_away() {
   Random& random = world_.random();
   const bool is_long = std::exchange(away_next_, false) || random.chance(0.2);
-  const uint64_t us = random.below(is_long ? kLongAbsenceUs : kShortAbsenceUs);
-  away_ = {.blocked = random.chance(0.5), .standby_from_us = world_.now_us() + kPatienceUs};
+  const bool hangs = next_hang_us_ != 0;
+  const uint64_t us = hangs ? std::exchange(next_hang_us_, 0)
+                            : random.below(is_long ? kLongAbsenceUs : kShortAbsenceUs);
+  away_ = {.blocked = hangs || random.chance(0.5),
+           .standby_from_us = world_.now_us() + kPatienceUs};
   trace_.say("node {}: the main thread is {} for {} us", id_, away_->blocked ? "blocked" : "busy",
              us);
   turn_scheduled_ = true;

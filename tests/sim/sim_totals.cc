@@ -12,7 +12,7 @@ namespace {
 using Totals = SimCluster::Totals;
 
 struct Count {
-  uint64_t Totals::* value;
+  uint64_t Totals::*value;
   const char* name;
 };
 // One line of the text each.
@@ -68,6 +68,7 @@ constexpr Count kProcesses[] = {
     {&Totals::crashes, "crashes"},
     {&Totals::crashes_at_write, "at a write"},
     {&Totals::starved_nodes, "starved of CPU time"},
+    {&Totals::slow_successions, "leader changes during a slow phase"},
     {&Totals::down_reports, "reports that a peer is down"},
     {&Totals::false_down_reports, "running leaders reported down"},
     {&Totals::pauses, "pauses"},

@@ -41,18 +41,23 @@ class Applier {
   // True if apply_slice() has left entries that the next turn can apply at once.
   bool more() const {
     return !unapplied_.empty() && dataset_.may_apply() && !executor_.script_holds_replay() &&
-           !next_waits_for_memory();
+           !next_must_wait();
+  }
+  // The log time from the oldest committed entry that is not applied to the end of the log.
+  uint64_t backlog_us() const {
+    return unapplied_.empty() ? 0 : consensus_.last_time_us() - unapplied_.front().time_us;
   }
   // Drops all queued entries, because a snapshot replaces them.
   void forget() { unapplied_.clear(); }
 
  private:
-  // True if the next entry must be replayed, but the snapshot in progress or the defragmenter
-  // forbids changes to the data for now. Entries that change no data never wait, because reads wait
-  // for them.
-  bool next_waits_for_memory() const {
+  // True if the next entry must be replayed, but the snapshot in progress, the defragmenter or the
+  // host forbids changes to the data for now. Entries that change no data never wait, because reads
+  // wait for them.
+  bool next_must_wait() const {
     return unapplied_.front().kind == raft::EntryKind::kCommands && batches_.in_flight() == 0 &&
-           (dataset_.waits_for_snapshot() || defragmenter_.holds_writes());
+           (dataset_.waits_for_snapshot() || defragmenter_.holds_writes() ||
+            consensus_.ports().postpones_replay());
   }
   void apply_next();
   bool predates_process(const raft::Entry& entry);

@@ -9,7 +9,7 @@
 namespace raftkv::server {
 
 // A report may be lost, and its sender may crash. So it is repeated, and does not count for ever.
-void ReplayLag::advance() {
+void ReplayLag::advance(uint64_t backlog_us) {
   const raft::MonotonicUs now = consensus_.monotonic_us();
   const uint64_t lag_us_max = consensus_.options().replay_lag_us_max;
   // A node that loads is not behind by the leader's fault, and the quorum may depend on it.
@@ -19,9 +19,10 @@ void ReplayLag::advance() {
   }
   const bool behind = now - awaited_since_us_ > lag_us_max;
   if (std::exchange(behind_, behind) != behind || (behind && now - reported_us_ > lag_us_max / 4)) {
-    dataset_.set_behind(behind);
     report();
   }
+  // After a load or an outage, a node may have minutes to replay although it has only just begun.
+  dataset_.set_behind(behind || backlog_us > lag_us_max);
   std::erase_if(behind_until_us_, [now](const auto& report) { return report.second <= now; });
   holds_writes_ = !behind_until_us_.empty() && quorum_is_behind();
 }

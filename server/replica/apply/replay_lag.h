@@ -24,8 +24,8 @@ class ReplayLag {
             const Members& members)
       : consensus_(consensus), state_(state), dataset_(dataset), members_(members) {}
 
-  // Call this once a turn, after the replay.
-  void advance();
+  // Call this once a turn, after the replay, with Applier::backlog_us().
+  void advance(uint64_t backlog_us);
   static std::string encode(bool behind);
   void on_side_message(raft::NodeId from, std::string_view message);
 

@@ -49,6 +49,10 @@ class ReplicaPorts {
   virtual bool has_room_for_users() const { return false; }
   // True if disk_full() is true because files that a restart needs were deleted.
   virtual bool files_lost() const { return false; }
+  // Work takes no time in the simulator, which uses these two to make it last. A host that has
+  // postponed work must run a turn when the work may continue.
+  virtual bool postpones_replay() const { return false; }
+  virtual bool postpones_freeing() const { return false; }
   // data::heap_bytes() if no other replica shares the process, and otherwise 0.
   virtual size_t dataset_heap_bytes() const { return 0; }
   // measure_fragmentation() if no other replica shares the process, and otherwise 0.

@@ -37,18 +37,25 @@ void DatasetLifecycle::load(LoadedState state) {
   state_.restore(std::move(state));
   loading_snapshot_index_ = 0;
   load_is_due_ = false;
-  update_fitness();
+  set_behind(state_.applied_index() < consensus_.commit_index());  // until the lag is measured
 }
 
 void DatasetLifecycle::set_behind(bool behind) {
-  if (std::exchange(behind_, behind) != behind) update_fitness();
+  behind_ = behind;
+  update_fitness();
+}
+
+raft::Fitness DatasetLifecycle::fitness() const {
+  using enum raft::Fitness;
+  if (awaits_snapshot() || diverged_) return kUnfit;
+  // The recovery from a poison command may have to transfer leadership to a node that waits.
+  if (waits_to_skip()) return kFit;
+  return loading() || behind_ ? kImpaired : kFit;
 }
 
 void DatasetLifecycle::update_fitness() {
-  using enum raft::Fitness;
-  consensus_.set_dataset_fitness(awaits_snapshot() || diverged_ ? kUnfit
-                                 : behind_                      ? kImpaired
-                                                                : kFit);
+  const raft::Fitness current = fitness();
+  if (std::exchange(reported_fitness_, current) != current) consensus_.set_dataset_fitness(current);
 }
 
 bool DatasetLifecycle::wants_snapshot(const raft::SnapshotMeta& meta) const {

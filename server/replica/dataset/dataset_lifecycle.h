@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <optional>
 #include <vector>
 
 #include "server/replica/core/consensus.h"
@@ -73,8 +74,10 @@ class DatasetLifecycle {
   // Call this when no garbage is left. Has an installed snapshot loaded only then, because two
   // copies of the data may not fit into the memory.
   void on_garbage_freed();
-  // A node that is far behind in its replay starts no election: it could not serve clients yet.
+  // Call this once a turn, after the replay. `behind`: the replay is far from the end of the log.
   void set_behind(bool behind);
+  // The dataset's part in this node's fitness to lead. kImpaired means that it is still replaying.
+  raft::Fitness fitness() const;
 
   SnapshotManager& snapshots() { return snapshots_; }
   const SnapshotManager& snapshots() const { return snapshots_; }
@@ -106,8 +109,9 @@ class DatasetLifecycle {
   const PoisonVote& poison_vote_;
   SnapshotManager snapshots_;
   const raft::Index load_until_;
-  raft::Index loading_snapshot_index_;  // of the snapshot that is being loaded; 0: none
-  bool load_is_due_ = false;            // the host has yet to be asked to load it
+  raft::Index loading_snapshot_index_;             // of the snapshot that is being loaded; 0: none
+  bool load_is_due_ = false;                       // the host has yet to be asked to load it
+  std::optional<raft::Fitness> reported_fitness_;  // to the Raft core
   bool behind_ = false;
   bool diverged_ = false;
   bool snapshot_urgent_ = false;

@@ -2,11 +2,15 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 namespace raftkv::server {
 
 void Leadership::begin(raft::Term term) {
   consensus_.set_leading_term(term);
   next_disk_transfer_us_ = consensus_.monotonic_us() + consensus_.options().full_disk_transfer_us;
+  next_replay_transfer_us_ =
+      consensus_.monotonic_us() + consensus_.status().synced_reply_timeout_us;
 }
 
 void Leadership::end() {
@@ -28,6 +32,21 @@ void Leadership::transfer_if_disk_full() {
   next_disk_transfer_us_ = consensus_.monotonic_us() + consensus_.options().full_disk_transfer_us;
   // No transaction can finish here, and repeated attempts must not stall the readers.
   if (transfer(0)) transfer_.begin_draining(consensus_, consensus_.monotonic_us());
+}
+
+// A replaying node is elected if it has the longest log, or if no other node was ready in time.
+// Even a declined transfer ends lease reads for the term, so the target must be likely to accept.
+void Leadership::transfer_to_ready_voter() {
+  const raft::MonotonicUs now = consensus_.monotonic_us();
+  const auto is_ready = [this](const raft::PeerStatus& peer) {
+    return peer.active && !peer.learner && peer.rating <= raft::Fitness::kSlow &&
+           peer.match == consensus_.last_index();
+  };
+  if (now < next_replay_transfer_us_ || std::ranges::none_of(consensus_.status().peers, is_ready))
+    return;
+  next_replay_transfer_us_ = now + consensus_.status().synced_reply_timeout_us;
+  // No client can finish a transaction here, so the transfer does not wait for that.
+  if (transfer(0)) transfer_.begin_draining(consensus_, now);
 }
 
 std::expected<raft::Index, raft::ChangeError> Leadership::change_members(

@@ -34,6 +34,8 @@ class Leadership {
   }
   raft::MonotonicUs next_deadline(bool drained) const { return transfer_.deadline(drained); }
   void transfer_if_disk_full();
+  // Call this in each turn while this leader serves no clients because of a long replay.
+  void transfer_to_ready_voter();
 
   // Proposes one change. Returns the index of its first entry.
   std::expected<raft::Index, raft::ChangeError> change_members(const raft::MemberChange& change);
@@ -51,7 +53,8 @@ class Leadership {
   Members& members_;
   Stats& stats_;
   LeadershipTransfer transfer_;
-  raft::MonotonicUs next_disk_transfer_us_ = 0;  // when a full disk may next cause a transfer
+  raft::MonotonicUs next_disk_transfer_us_ = 0;    // when a full disk may next cause a transfer
+  raft::MonotonicUs next_replay_transfer_us_ = 0;  // the same for a long replay
 };
 
 }  // namespace raftkv::server

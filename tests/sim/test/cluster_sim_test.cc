@@ -144,7 +144,8 @@ TEST(ClusterSim, AQuorumServesUnderPersistentFaults) {
     ASSERT_EQ(cluster.run(), "") << "replay with: raftkv-sim --liveness --verbose --seed " << seed;
     add(sum, cluster.totals());
   }
-  for (const uint64_t faults : {sum.slow_disks, sum.slow_links, sum.starved_nodes})
+  for (const uint64_t faults :
+       {sum.slow_disks, sum.slow_links, sum.starved_nodes, sum.slow_successions})
     EXPECT_GT(faults, 5u);
 }
 

@@ -67,6 +67,14 @@ TEST_F(LeaderPriority, AnUnhealthyVoterIsPassedOver) {
   }
 }
 
+TEST_F(LeaderPriority, ANodeRatesOnlyItsOwnSpeed) {
+  for (MemberStatus& member : cluster_.members) member.report->loading = true;
+  EXPECT_EQ(rate_fitness(cluster_).at(1), raft::Fitness::kFit);
+  EXPECT_EQ(rate_fitness(cluster_).at(2), raft::Fitness::kImpaired);
+  cluster_.members[0].report->link_flaps = true;
+  EXPECT_EQ(rate_fitness(cluster_).at(1), raft::Fitness::kSlow);
+}
+
 TEST_F(LeaderPriority, VotersThatComeAndGoAreNeverChosen) {
   const auto flap = [this](uint64_t second) {
     cluster_.members[1].answers = cluster_.members[2].answers = second % 10 != 0;
