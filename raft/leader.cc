@@ -9,10 +9,6 @@
 namespace raftkv::raft {
 namespace {
 
-// A deferred Append is sent when it has this many entries. All voters then race for that commit, so
-// the write quorum follows the fastest ones.
-constexpr Index kDeferredAppendEntries = 8;
-
 // True if the next entry for this follower is no longer in the log.
 bool needs_compacted_entries(const Progress& peer, const Log& log) {
   return peer.next() < log.first_index();
@@ -98,9 +94,7 @@ MonotonicUs Leader::next_deadline() const {
            peer.wants_append(core_.log.last_index());
   });
   if (has_more_to_read) return core_.now;
-  const MonotonicUs deferred =
-      core_.now < appends_deferred_until_ ? appends_deferred_until_ : kNever;
-  return std::min({next_heartbeat_, late_round_deadline(), deferred, quorum_deadline_,
+  return std::min({next_heartbeat_, late_round_deadline(), quorum_deadline_,
                    core_.disk_stall_deadline(), transfer_.deadline()});
 }
 
@@ -125,7 +119,6 @@ void Leader::append(EntryKind kind, Payload payload, uint64_t time_us) {
               .kind = kind,
               .payload = std::move(payload)};
   core_.append({&entry, 1});
-  appends_deferred_until_ = 0;
 }
 
 void Leader::send_pending() {
@@ -182,15 +175,9 @@ bool Leader::used_disk_quota(const Progress& peer) const {
          reads_disk(peer, core_.log);
 }
 
-bool Leader::defers_appends(const Progress& peer) const {
-  return core_.now < appends_deferred_until_ && !peer.in_write_quorum() &&
-         peer.standing() == Standing::kVoter && peer.mode() == Progress::Mode::kReplicate &&
-         core_.log.last_index() + 1 - peer.next() < kDeferredAppendEntries;
-}
-
 bool Leader::may_send(const Progress& peer) const {
   return peer.wants_append(core_.log.last_index()) && !needs_compacted_entries(peer, core_.log) &&
-         !used_disk_quota(peer) && !defers_appends(peer);
+         !used_disk_quota(peer);
 }
 
 // Sends one Append with entries from peer.next() to at most `last`; empty if `last` is lower.
@@ -256,7 +243,6 @@ void Leader::advance_commit() {
   // has entry 3 it refuses C, so entries 2 and 3 commit together.
   if (reached > core_.commit() && core_.log.term_at(reached) == core_.term()) {
     core_.commit_to(reached);
-    for (Progress& peer : peers_) peer.set_in_write_quorum(peer.match() >= reached);
   }
   advance_membership();
 }
@@ -280,8 +266,7 @@ void Leader::start_round(Recipients recipients) {
   for (Progress& peer : peers_) {
     // Any follower is told of a new commit, because its subscribers and readers wait for that.
     // An Append that is pending will carry the commit index.
-    const bool needs_commit =
-        peer.sent_commit() < commit_for(peer) && !may_send(peer) && !defers_appends(peer);
+    const bool needs_commit = peer.sent_commit() < commit_for(peer) && !may_send(peer);
     if (!round_is_partial_ || peer.in_read_quorum() || needs_commit) send_heartbeat(peer);
   }
   update_rounds();
@@ -357,12 +342,6 @@ bool Leader::transfer(NodeId target) {
 
 void Leader::add_remote_read(NodeId from, uint64_t number) {
   reads_.add_remote({from, number}, core_.log.last_index());
-  // The follower needs all committed entries to answer the read. They are sent now, because a
-  // commit may select the write quorum again before send_pending() runs.
-  Progress* const peer = find(from);
-  if (peer == nullptr || !defers_appends(*peer)) return;
-  peer->set_in_write_quorum(true);
-  send_appends(*peer);
 }
 
 bool Leader::lease_valid() const {

@@ -29,7 +29,6 @@ class Leader {
   void advance_commit();
 
   std::expected<Index, ProposeError> propose(Payload payload, uint64_t time_us, EntryKind kind);
-  void defer_appends(MonotonicUs until) { appends_deferred_until_ = until; }
   void add_read(uint64_t number) { reads_.add(number, core_.log.last_index()); }
   void add_remote_read(NodeId from, uint64_t number);
   std::expected<Index, ChangeError> change_members(const std::vector<MemberChange>& changes);
@@ -86,7 +85,6 @@ class Leader {
   void drop_removed_peers();
   bool wants_snapshot(const Progress& peer) const;
   void send_appends(Progress& peer);
-  bool defers_appends(const Progress& peer) const;
   bool may_send(const Progress& peer) const;
   bool used_disk_quota(const Progress& peer) const;
   void send_append(Progress& peer, Index last);
@@ -113,7 +111,6 @@ class Leader {
   Index noop_index_;  // this term's no-op; until it is committed, the commit index may be too low
   Reads reads_;
   MonotonicUs round_started_at_ = 0;
-  MonotonicUs appends_deferred_until_ = 0;
   bool round_is_partial_ = false;  // the newest round has gone only to the read quorum
   // Check-quorum allows the first replies as much additional time as the votes needed.
   const MonotonicUs first_replies_due_;

@@ -340,10 +340,6 @@ std::expected<Index, ProposeError> Node::propose(Payload payload, uint64_t time_
   return impl_->leadership->propose(std::move(payload), time_us, kind);
 }
 
-void Node::defer_appends(MonotonicUs until) {
-  if (impl_->leadership) impl_->leadership->defer_appends(until);
-}
-
 uint64_t Node::read() {
   return impl_->read();
 }

@@ -237,10 +237,6 @@ class Node {
   // kInternal.
   std::expected<Index, ProposeError> propose(Payload payload, uint64_t time_us,
                                              EntryKind kind = EntryKind::kCommands);
-  // Call this after propose() if more entries will follow shortly. A voter that the last commit did
-  // not need then gets up to eight entries in one Append, and syncs them together. The deferred
-  // entries are sent at `until`, or with the next entry that is not deferred.
-  void defer_appends(MonotonicUs until);
 
   // Registers a linearizable read (thesis 6.4) and returns its number; numbers grow by one. A later
   // Ready grants the read, unless the leadership ends first: the host drops all waiting reads when

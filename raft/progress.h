@@ -81,9 +81,6 @@ class Progress {
   // Whether the follower gets the rounds for reads at once (Options::late_round_us).
   bool in_read_quorum() const { return in_read_quorum_; }
   void set_in_read_quorum(bool member) { in_read_quorum_ = member; }
-  // Whether the follower gets each entry immediately (Node::defer_appends()).
-  bool in_write_quorum() const { return in_write_quorum_; }
-  void set_in_write_quorum(bool member) { in_write_quorum_ = member; }
 
   // Call this once a heartbeat interval. True if entries that were sent before the last interval
   // are still not acknowledged: then send an empty Append at next() - 1.
@@ -126,7 +123,6 @@ class Progress {
   size_t inflight_count_ = 0;
 
   bool in_read_quorum_ = true;
-  bool in_write_quorum_ = true;
   Index sent_commit_ = 0;
   uint64_t sent_round_ = 0;
   uint64_t answered_round_ = 0;

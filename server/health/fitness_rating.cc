@@ -43,7 +43,7 @@ std::optional<Resource> bottleneck(const MemberStatus& member, const MemberStatu
     return std::nullopt;
   const NodeSpeed& own = *member.report->speed;
   const NodeSpeed& theirs = *other.report->speed;
-  const auto much_worse = [&](uint64_t NodeSpeed::*value, uint64_t threshold) {
+  const auto much_worse = [&](uint64_t NodeSpeed::* value, uint64_t threshold) {
     return own.*value >= std::max(threshold, kMuchSlowerFactor * theirs.*value);
   };
   const bool load_would_follow =

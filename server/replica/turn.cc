@@ -190,7 +190,6 @@ void Replica::promote_learner() {
 }
 
 void Replica::propose() {
-  if (!replication_waits_.empty()) batches_.suspend_deferred_appends();
   if (!dataset_.diverged()) batches_.propose();
   leadership_.advance_transfer(is_drained());
 }

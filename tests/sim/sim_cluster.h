@@ -100,7 +100,7 @@ class SimCluster {
     uint64_t slow_disks = 0;  // these three persist during the liveness phase
     uint64_t slow_links = 0;
     uint64_t starved_nodes = 0;
-    uint64_t slow_successions = 0;  // leader changes while a voter was in a stalled Phase
+    uint64_t slow_successions = 0;  // leader changes while a voter was in a stalled SlowPhase
     uint64_t failed_syncs = 0;
     uint64_t flipped_bits = 0;   // on disks
     uint64_t damaged_files = 0;  // damaged snapshots that a starting node found
@@ -195,10 +195,10 @@ class SimCluster {
   void check_liveness();
   SimClient& add_probe(uint64_t think_us_max);
   bool check_slow_phase();
-  bool enter_phase(SimNode& follower, Phase phase);
-  Succession draw_succession(Phase phase);
+  bool enter_phase(SimNode& follower, SlowPhase phase);
+  Succession draw_succession(SlowPhase phase);
   void depose(SimNode& old, SimNode& slow, Succession how);
-  bool check_succession(SimNode& slow, Phase phase);
+  bool check_succession(SimNode& slow, SlowPhase phase);
   bool leave_behind(SimNode& follower);
   void slow_down(SimNode& node, uint64_t common_sync_us);
   void starve(SimNode& node, uint64_t pause_us);

@@ -71,7 +71,7 @@ void SimCluster::fault_of(SimNode& node) {
     node.enqueue([&node] { node.replica().leadership().transfer(0); });
   }
   if (profile_.slow_phases > 0 && random.chance(profile_.slow_phases)) {
-    const auto phase = static_cast<Phase>(random.below(kPhaseNames.size()));
+    const auto phase = static_cast<SlowPhase>(random.below(kPhaseNames.size()));
     node.stall(phase, random.below(profile_.duration_us));
   }
   disk_faults(node);

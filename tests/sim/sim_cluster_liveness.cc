@@ -254,8 +254,9 @@ bool SimCluster::check_slow_phase() {
   if (followers.size() <= members_.membership.voters.size() / 2) return true;
   Random& random = world_.random();
   SimNode& slow = *nodes_[followers[random.below(followers.size())] - 1];
-  const Phase phase =
-      random.chance(0.3) ? Phase::kReplay : static_cast<Phase>(random.below(kPhaseNames.size()));
+  const SlowPhase phase = random.chance(0.3)
+                              ? SlowPhase::kReplay
+                              : static_cast<SlowPhase>(random.below(kPhaseNames.size()));
 
   // The network keeps messages in order, so only the leader can cause the followers' logs to
   // differ.
@@ -269,17 +270,18 @@ bool SimCluster::check_slow_phase() {
   return true;
 }
 
-bool SimCluster::enter_phase(SimNode& follower, Phase phase) {
+bool SimCluster::enter_phase(SimNode& follower, SlowPhase phase) {
   Random& random = world_.random();
-  const bool needs_snapshot = phase == Phase::kInstall || phase == Phase::kFree ||
-                              (phase == Phase::kLoad && follower.raft_status().snapshot_index == 0);
+  const bool needs_snapshot =
+      phase == SlowPhase::kInstall || phase == SlowPhase::kFree ||
+      (phase == SlowPhase::kLoad && follower.raft_status().snapshot_index == 0);
   if (!needs_snapshot) {
     follower.crash();
   } else if (!leave_behind(follower)) {
     return false;
   }
   // A long load leaves a long replay.
-  if (random.chance(0.5)) follower.stall(Phase::kLoad, random.below(6'000'000));
+  if (random.chance(0.5)) follower.stall(SlowPhase::kLoad, random.below(6'000'000));
   follower.stall(phase, kEndlessUs);
   follower.start();
   return await_service("service did not continue while a follower started") &&
@@ -287,11 +289,11 @@ bool SimCluster::enter_phase(SimNode& follower, Phase phase) {
                    "a slow phase did not begin");
 }
 
-SimCluster::Succession SimCluster::draw_succession(Phase phase) {
+SimCluster::Succession SimCluster::draw_succession(SlowPhase phase) {
   using enum Succession;
   const auto how = static_cast<Succession>(world_.random().below(static_cast<uint64_t>(kCount)));
   // Without a dataset, the node with the longest log cannot lead, and no other node can be elected.
-  if (how == kCrashWithUnequalLogs && phase != Phase::kReplay) return kCrash;
+  if (how == kCrashWithUnequalLogs && phase != SlowPhase::kReplay) return kCrash;
   const size_t voters = members_.membership.voters.size();
   const bool may_shrink = profile_.changes > 0 && voters > 3 && running_voters().size() == voters;
   return how == kRemoval && !may_shrink ? kCrash : how;
@@ -337,7 +339,7 @@ void SimCluster::depose(SimNode& old, SimNode& slow, Succession how) {
   }
 }
 
-bool SimCluster::check_succession(SimNode& slow, Phase phase) {
+bool SimCluster::check_succession(SimNode& slow, SlowPhase phase) {
   SimNode& old = *leader();
   // The leader is replaced while batches follow each other without a pause.
   for (int i = 0; i < 4; ++i) {
@@ -362,7 +364,7 @@ bool SimCluster::check_succession(SimNode& slow, Phase phase) {
   if (how <= Succession::kRemoval && is_slow && slow.raft_status().elections_started != campaigns)
     fail("a transfer went to the wrong node" + during);
   // Until it has installed the snapshot, the slow node cannot be part of a quorum for writes.
-  if (phase != Phase::kInstall && !await_service(("service did not resume" + during).c_str()))
+  if (phase != SlowPhase::kInstall && !await_service(("service did not resume" + during).c_str()))
     return false;
 
   slow.stop_faults();

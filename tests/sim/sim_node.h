@@ -39,7 +39,7 @@ struct DiskProfile {
 };
 
 // The work whose duration grows with the dataset.
-enum class Phase : uint8_t {
+enum class SlowPhase : uint8_t {
   kLoad,
   kReplay,
   kInstall,  // checking a received snapshot, before the node accepts it
@@ -177,8 +177,8 @@ class SimNode final : public server::ReplicaPorts, public server::ReplicaEvents 
     next_hang_us_ = us;
   }
   // The phase makes no progress for this long from now, even if the process restarts.
-  void stall(Phase phase, uint64_t us);
-  bool is_in(Phase phase) const;
+  void stall(SlowPhase phase, uint64_t us);
+  bool is_in(SlowPhase phase) const;
   // Ends the faults of this node.
   void stop_faults() {
     faults_ended_ = true;
@@ -284,8 +284,8 @@ class SimNode final : public server::ReplicaPorts, public server::ReplicaEvents 
   }
   server::Member reached(const server::Member& logged) const override;
   void persist(raft::DiskWrite persist) override;
-  bool postpones_replay() const override { return is_stalled(Phase::kReplay); }
-  bool postpones_freeing() const override { return frees_data_ && is_stalled(Phase::kFree); }
+  bool postpones_replay() const override { return is_stalled(SlowPhase::kReplay); }
+  bool postpones_freeing() const override { return frees_data_ && is_stalled(SlowPhase::kFree); }
   raft::MonotonicUs now_monotonic_us() override;
   uint64_t now_wall_us() override;
   server::ReplicaEvents& event_log() override { return *this; }
@@ -312,13 +312,13 @@ class SimNode final : public server::ReplicaPorts, public server::ReplicaEvents 
   void arm_timer();
   void start_sync();
   void sync_group(size_t group);
-  bool is_stalled(Phase phase) const {
+  bool is_stalled(SlowPhase phase) const {
     return world_.now_us() < stalled_until_us_[static_cast<size_t>(phase)];
   }
   // Runs `input` in a turn after `us`, and after any stall of the phase, if the process still
   // lives.
-  void finish_phase(Phase phase, uint64_t us, std::function<void()> input);
-  void wake_after_stall(Phase phase);
+  void finish_phase(SlowPhase phase, uint64_t us, std::function<void()> input);
+  void wake_after_stall(SlowPhase phase);
   void load(storage::SnapshotId id);
   void install();
   void fail_install();

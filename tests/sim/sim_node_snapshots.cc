@@ -40,19 +40,19 @@ NodeCounts SimNode::counts() const {
 
 // --- slow phases -------------------------------------------------------------------------------
 
-void SimNode::stall(Phase phase, uint64_t us) {
+void SimNode::stall(SlowPhase phase, uint64_t us) {
   const auto index = static_cast<size_t>(phase);
   trace_.say("node {}: {} stalls for {} us", id_, kPhaseNames[index], us);
   stalled_until_us_[index] = world_.now_us() + us;
   wake_after_stall(phase);
 }
 
-void SimNode::wake_after_stall(Phase phase) {
+void SimNode::wake_after_stall(SlowPhase phase) {
   if (!is_stalled(phase)) return enqueue([] {});
   world_.after(kStallPollUs, [this, phase] { wake_after_stall(phase); });
 }
 
-void SimNode::finish_phase(Phase phase, uint64_t us, std::function<void()> input) {
+void SimNode::finish_phase(SlowPhase phase, uint64_t us, std::function<void()> input) {
   world_.after(us, [this, phase, input = std::move(input), life = life_] {
     if (life != life_) return;
     if (is_stalled(phase)) return finish_phase(phase, kStallPollUs, input);
@@ -61,16 +61,16 @@ void SimNode::finish_phase(Phase phase, uint64_t us, std::function<void()> input
 }
 
 // Does not consult the node's fitness, which is what the callers test.
-bool SimNode::is_in(Phase phase) const {
-  if (phase == Phase::kInstall) return install_ != nullptr;
-  if (frees_data_) return phase == Phase::kFree;
-  if (replica_->dataset().awaits_snapshot()) return phase == Phase::kLoad;
+bool SimNode::is_in(SlowPhase phase) const {
+  if (phase == SlowPhase::kInstall) return install_ != nullptr;
+  if (frees_data_) return phase == SlowPhase::kFree;
+  if (replica_->dataset().awaits_snapshot()) return phase == SlowPhase::kLoad;
   // The margin covers the pause between the last applied entry and the next one.
   const uint64_t overdue_us = static_cast<uint64_t>(replica_->state().log_time_ms()) * 1000 +
                               profile_.options.replay_lag_us_max + 1'000'000;
   const bool has_backlog =
       applied_index() < raft_status().commit && replica_->consensus().last_time_us() > overdue_us;
-  return phase == Phase::kReplay && (loading() || has_backlog);
+  return phase == SlowPhase::kReplay && (loading() || has_backlog);
 }
 
 // --- the start ---------------------------------------------------------------------------------
@@ -78,7 +78,7 @@ bool SimNode::is_in(Phase phase) const {
 void SimNode::load(storage::SnapshotId id) {
   // The file is read at once: a file that is open stays readable, even if it is removed later.
   auto loaded = std::make_shared<Result<server::LoadedState>>(load_file(snapshots_, id, shard_id_));
-  finish_phase(Phase::kLoad, snapshot_delay(), [this, id, loaded] {
+  finish_phase(SlowPhase::kLoad, snapshot_delay(), [this, id, loaded] {
     if (*loaded) return replica_->loaded(std::move(**loaded));
     if (!damaged_ && counts_.repairs == 0)
       throw std::runtime_error("a snapshot is damaged: " + loaded->error().text);
@@ -262,7 +262,7 @@ void SimNode::install() {
   if (state == State::kWriting) return;
   install_->writer.reset();
   if (state != State::kDone) return fail_install();
-  finish_phase(Phase::kInstall, snapshot_delay(), [this] {
+  finish_phase(SlowPhase::kInstall, snapshot_delay(), [this] {
     const auto file = snapshots_.open(id_of(install_->meta));
     if (!file || !storage::is_undamaged(**file)) {
       (void)snapshots_.remove(id_of(install_->meta));

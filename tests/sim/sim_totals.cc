@@ -12,7 +12,7 @@ namespace {
 using Totals = SimCluster::Totals;
 
 struct Count {
-  uint64_t Totals::*value;
+  uint64_t Totals::* value;
   const char* name;
 };
 // One line of the text each.

@@ -173,10 +173,6 @@ raft::Ready Consensus::take_ready(bool with_apply) {
   return with_core([&](SharedCore& core) { return core.take_ready(with_apply); });
 }
 
-void Consensus::defer_appends(raft::MonotonicUs until_us) {
-  with_core([&](SharedCore& core) { core.node().defer_appends(until_us); });
-}
-
 bool Consensus::transfer(raft::NodeId target) {
   return with_core([&](SharedCore& core) { return core.node().transfer(target); });
 }

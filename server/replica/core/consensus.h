@@ -129,7 +129,6 @@ class Consensus {
   uint64_t read_from_leader();
   // The messages are sent and the disk write is submitted already: see SharedCore::take_ready().
   raft::Ready take_ready(bool with_apply = true);
-  void defer_appends(raft::MonotonicUs until_us);
   bool transfer(raft::NodeId target);
   void set_dataset_fitness(raft::Fitness fitness);
   void compact(raft::Index index, raft::Index first_index);

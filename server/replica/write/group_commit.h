@@ -42,8 +42,6 @@ class GroupCommit {
   // Returns when the commit of a batch is overdue, so that the next batch stops waiting for it; 0
   // if batches are not paced. `synced_us`: the end of this node's fsync, or 0 if it is in progress.
   uint64_t commit_deadline_us(uint64_t proposed_us, uint64_t synced_us) const;
-  // True if a follower that gets several paced entries at once lags by only a few `delay_us_max`.
-  bool may_defer_appends() const { return sync_us_ <= 2 * delay_us_max_; }
 
  private:
   struct Commit {

@@ -22,7 +22,6 @@ constexpr uint64_t kBatchSpanUsMax = 250'000;
 constexpr size_t kSlowBytesPerUs = 16;
 // A batch with this many writes is worth its own entry, and can travel during the previous fsync.
 constexpr size_t kPacedWritesMax = 128;
-constexpr uint64_t kDeferralSuspensionUs = 1'000'000;
 
 // A payload gets memory that the log's cache has held for long, so no processor has it cached.
 void prefetch_for_append(const std::string& payload) {
@@ -146,12 +145,6 @@ bool WriteBatches::propose_all() {
   return true;
 }
 
-void WriteBatches::suspend_deferred_appends() {
-  const raft::MonotonicUs now = consensus_.monotonic_us();
-  if (now >= deferral_suspended_until_us_) consensus_.defer_appends(0);
-  deferral_suspended_until_us_ = now + kDeferralSuspensionUs;
-}
-
 void WriteBatches::record_syncs() {
   for (size_t i = 0; i < in_flight_ && batches_[i].index <= consensus_.durable_index(); ++i) {
     Batch& batch = batches_[i];
@@ -172,7 +165,6 @@ bool WriteBatches::delay(Batch& open) {
     const Batch& previous = batches_[in_flight_ - 1];
     const raft::MonotonicUs deadline_us =
         group_commit_.commit_deadline_us(previous.proposed_us, previous.synced_us);
-    open.was_paced = now < deadline_us;
     until_us = std::max(until_us, deadline_us);
   }
   if (now >= until_us) return false;
@@ -192,11 +184,6 @@ bool WriteBatches::propose_next() {
   batch.index = *index;
   consensus_.read_clock();  // the batch's last item may have taken long
   batch.proposed_us = consensus_.monotonic_us();
-  // Under a continuous load, further entries will follow that can share a follower's fsync.
-  if (batch.was_paced && in_flight_ == 0 && group_commit_.may_defer_appends() &&
-      batch.proposed_us >= deferral_suspended_until_us_) {
-    consensus_.defer_appends(group_commit_.commit_deadline_us(batch.proposed_us, 0));
-  }
   batch.round = barrier_.last_started();
   ++in_flight_;
   unproposed_bytes_ -= batch.sealed_payload->size();

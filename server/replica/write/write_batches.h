@@ -61,9 +61,6 @@ class WriteBatches {
   void propose();
   // Proposes all batches. False if they are held, or the log has no room for some.
   bool propose_all();
-  // Call this while a client is in WAIT. Sends any deferred Appends, and defers none for a second,
-  // because such a client usually waits after each write.
-  void suspend_deferred_appends();
   // When propose() must be called even without input, on the monotonic clock.
   raft::MonotonicUs next_deadline() const { return delay_until_.value_or(UINT64_MAX); }
 
@@ -87,7 +84,6 @@ class WriteBatches {
     raft::Payload sealed_payload{};  // the payload, once the batch is sealed
     uint64_t first_time_us = 0;      // of its first stamp
     size_t client_writes = 0;
-    bool was_paced = false;  // it has waited for the commit of the previous batch
     size_t prompt_writers = 0;
     std::optional<Flush> flush{};
     // Set when it is proposed.
@@ -119,7 +115,6 @@ class WriteBatches {
   size_t last_sealed_bytes_ = 0;
   size_t last_sealed_writes_ = 0;
   std::optional<raft::MonotonicUs> delay_until_;
-  raft::MonotonicUs deferral_suspended_until_us_ = 0;
 };
 
 }  // namespace raftkv::server

@@ -89,11 +89,6 @@ TEST(GroupCommit, BatchesAreNotPacedBetweenDistantNodes) {
   EXPECT_EQ(after_commit(3000, 1300).commit_deadline_us(100, 0), 0U);
 }
 
-TEST(GroupCommit, AppendsAreNotDeferredOnSlowDisks) {
-  EXPECT_TRUE(after_commit(1700, 1500).may_defer_appends());
-  EXPECT_FALSE(after_commit(5200, 5000).may_defer_appends());
-}
-
 // Syncs take a millisecond. At first each of the four clients gets an entry of its own.
 TEST(GroupCommit, ClosedLoopClientsComeToShareOneEntry) {
   test::OneNode node({}, 3);
