@@ -124,13 +124,19 @@ bool NodeStorage::complete_writes() {
 
 // Usually a follower only has to acknowledge its write, and a leader still waits for a follower.
 // Then the writer's thread does the work, and the main thread sleeps on. The writer never waits for
-// the lock, which would delay its next sync. False if the main thread must run a turn.
+// the lock, which would delay its next sync. False if the peer loop must run.
 bool NodeStorage::complete_writes_in_writer() {
-  const std::unique_lock lock(peer_loop_.lock(), std::try_to_lock);
+  std::unique_lock lock(peer_loop_.lock(), std::try_to_lock);
   if (!lock.owns_lock()) return false;
   const bool needs_turn = complete_writes();
   peers_->flush();
-  return !needs_turn && !peer_loop_.needs_run();
+  if (peer_loop_.needs_run()) return false;
+  if (!needs_turn) return true;
+  // The standby watches only the peer loop, and must see any work that it could take over.
+  if (replica_->consensus().shared().has_ready(/*with_apply=*/false)) return false;
+  lock.unlock();
+  peer_loop_.wake_main();
+  return true;
 }
 
 void NodeStorage::start_snapshots(PeerTransport& peers) {

@@ -48,7 +48,7 @@ class PeerLoop {
   void post(Task task);
   // Back-pressure: callers with an unbounded number of tasks must not post while this is true.
   bool queue_full() const { return tasks_.size() >= kTasksMax; }
-  // Wakes the main thread for a turn.
+  // Wakes the main thread for a turn. Needs no lock.
   void wake_main() { uv_async_send(&wake_); }
 
   // --- main thread, without the lock --------------------------------------------------------
