@@ -163,12 +163,10 @@ def settings_of(markdown):
     yield from body_of(CONF_DESCRIPTION)
     yield ".SH SETTINGS"
     of_one_node = markdown.split("\n## ")[1]
-    for row in re.findall(r"^\| `.*", of_one_node, re.MULTILINE):
-        plain = re.sub(r"\[(.*?)\]\(.*?\)", r"\1", row).replace("`", "").replace("\\*", "*")
-        name, _, default, limits, unit, changes, meaning = (cell.strip() for cell in plain.split("|")[1:-1])
-        facts = {"Default": default, "Range": limits, "Unit": unit, "Changeable": changes}
-        yield from (".TP", rf"\fB{name}\fR", roff(meaning), ".br")
-        yield roff(" ".join(f"{label}: {value}." for label, value in facts.items() if value))
+    plain = re.sub(r"\[(.*?)\]\(.*?\)", r"\1", of_one_node).replace("`", "").replace("\\*", "*")
+    for section in plain.split("\n### ")[1:]:
+        name, meaning, facts = section.strip().split("\n\n")
+        yield from (".TP", rf"\fB{name}\fR", roff(meaning), ".br", roff(facts))
 
 
 def cli_completion(helps):

@@ -20,14 +20,11 @@ constexpr std::string_view kPreface =
     "file; see [configuration.md](../operating/configuration.md). Sizes accept the units `KiB`, "
     "`MiB` and `GiB`. Settings marked *at runtime* can be changed without a restart: edit the file "
     "and send SIGHUP, or use `CONFIG SET`. A change made with `CONFIG SET` is lost on restart, "
-    "unless you save it to the file with `CONFIG REWRITE`. `CONFIG GET` and `CONFIG SET` use the "
-    "name in the second column.\n"
+    "unless you save it to the file with `CONFIG REWRITE`. If a setting has another name in "
+    "`CONFIG GET` and `CONFIG SET`, its entry gives that name.\n"
     "\n"
     "Defaults marked with (\\*) are halved if less than 3 GiB of memory is available to the "
-    "process. They are halved again below 1.5 GiB, and again below 768 MiB.\n"
-    "\n"
-    "| setting | name in `CONFIG` | default | range | unit | changeable | description |\n"
-    "| --- | --- | --- | --- | --- | --- | --- |\n";
+    "process. They are halved again below 1.5 GiB, and again below 768 MiB.\n";
 
 constexpr std::string_view kSharedPreface =
     "\n## Cluster-wide settings\n\n"
@@ -35,9 +32,7 @@ constexpr std::string_view kSharedPreface =
     "restarts. A single node applies the values in its flags and files at each start. With several "
     "nodes, those are only the initial values of a new cluster, and a node whose values differ "
     "from the cluster's logs a warning. Change them with `CONFIG SET`, on "
-    "the leader or on the standalone port (`--standalone_listen`).\n\n"
-    "| name in `CONFIG` | default | description |\n"
-    "| --- | --- | --- |\n";
+    "the leader or on the standalone port (`--standalone_listen`).\n";
 
 constexpr std::string_view kInertPreface =
     "\n"
@@ -60,15 +55,26 @@ std::string default_text_of(const SettingSpec& spec) {
   return spec.default_value.empty() ? "empty" : std::string(spec.default_value);
 }
 
-std::string config_names_of(const SettingSpec& spec) {
-  std::string names = fmt::format("`{}`", spec.config_name());
-  if (!spec.redis_alias.empty()) names += fmt::format(" or `{}`", spec.redis_alias);
-  return names;
+std::string setting_facts(const SettingSpec& spec) {
+  std::string text = fmt::format("Default: {}.", default_text_of(spec));
+  if (has_limits(spec)) text += fmt::format(" Range: {}.", limits_text(spec));
+  if (!spec.unit.empty()) text += fmt::format(" Unit: {}.", spec.unit);
+  if (spec.change == SettingSpec::Change::kAtOnce) {
+    text += spec.kind == SettingSpec::Kind::kSecret ? " Changeable on SIGHUP only."
+                                                    : " Changeable at runtime.";
+  }
+  if (!spec.redis_alias.empty()) {
+    text += fmt::format(" Name in `CONFIG`: `{}` or `{}`.", spec.config_name(), spec.redis_alias);
+  } else if (spec.config_name() != spec.name) {
+    text += fmt::format(" Name in `CONFIG`: `{}`.", spec.config_name());
+  }
+  return text;
 }
 
-std::string_view when_it_changes(const SettingSpec& spec) {
-  if (spec.change != SettingSpec::Change::kAtOnce) return "";
-  return spec.kind == SettingSpec::Kind::kSecret ? "on SIGHUP only" : "at runtime";
+// packaging/manuals.py reads this format.
+std::string setting_section(std::string_view name, std::string_view meaning,
+                            std::string_view facts) {
+  return fmt::format("\n### {}\n\n{}\n\n{}\n", name, meaning, facts);
 }
 
 }  // namespace
@@ -76,17 +82,13 @@ std::string_view when_it_changes(const SettingSpec& spec) {
 std::string settings_markdown() {
   std::string text(kPreface);
   for (const SettingSpec& spec : setting_table()) {
-    text +=
-        fmt::format("| `{}` | {} | {} | {} | {} | {} | {} |\n", spec.name, config_names_of(spec),
-                    default_text_of(spec), has_limits(spec) ? limits_text(spec) : "", spec.unit,
-                    when_it_changes(spec), spec.meaning);
+    text += setting_section(spec.name, spec.meaning, setting_facts(spec));
   }
   text += kSharedPreface;
   for (const std::string_view name : SharedSettingValues::names()) {
-    const std::string default_value = SharedSettingValues().text(name);
-    text +=
-        fmt::format("| `{}` | {} | {} |\n", name, default_value.empty() ? "empty" : default_value,
-                    SharedSettingValues::meaning(name));
+    const std::string value = SharedSettingValues().text(name);
+    text += setting_section(name, SharedSettingValues::meaning(name),
+                            fmt::format("Default: {}.", value.empty() ? "empty" : value));
   }
   text += kInertPreface;
   std::vector<Setting> inert;

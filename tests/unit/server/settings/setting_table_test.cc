@@ -80,8 +80,10 @@ TEST(SettingTable, ANegativeNumberGetsAnErrorWithTheLimits) {
 
 TEST(SettingTable, ThePageHasTheNamesInConfigAndTheSettingsOfTheCluster) {
   const std::string page = settings_markdown();
-  EXPECT_THAT(page, HasSubstr("| `client_query_bytes` | `client-query-buffer-limit` |"));
-  EXPECT_THAT(page, HasSubstr("| `maxmemory-policy` | noeviction |"));
+  EXPECT_THAT(page, testing::ContainsRegex("### client_query_bytes\n\n[^\n]+\n\n"
+                                           "Default: [^\n]+`client-query-buffer-limit`"));
+  EXPECT_THAT(page,
+              testing::ContainsRegex("### maxmemory-policy\n\n[^\n]+\n\nDefault: noeviction"));
 }
 
 TEST(SettingTable, SettingsThatContradictEachOtherAreRefused) {
