@@ -17,14 +17,16 @@ source "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
 
 suite=trixie
 root=""
-commands='set -x && ./scripts/start_cluster.sh && ./scripts/demo.sh'
-commands+=' && redis-cli -c -p 7002 SET bare metal && redis-cli -c -p 7003 GET bare && ./scripts/stop_cluster.sh'
+# The lines of the README that begin with a prompt are its example, whose last reply is 42.
+example="sed -n 's/^[$] //p' README.md | bash -ex | tail -n 1 | grep -x 42"
+example+=' && ./scripts/start_cluster.sh && ./scripts/demo.sh && ./scripts/stop_cluster.sh'
+commands="set -x && ./scripts/start_cluster.sh && $example"
 while (($#)); do
   case "$1" in
     -h | --help) usage; exit 0 ;;
     --suite) suite="${2:?--suite needs a name}"; shift ;;
     --dir) root="$(absolute "${2:?--dir needs a folder}")"; shift ;;
-    --tests) commands+=' && ./scripts/test.sh && ./scripts/test.sh --ci' ;;
+    --tests) commands="set -x && ./scripts/start_cluster.sh && ./scripts/test.sh && $example && ./scripts/test.sh --ci" ;;
     --) commands="${*:2}"; break ;;
     *) die "unknown argument '$1'; see --help" ;;
   esac

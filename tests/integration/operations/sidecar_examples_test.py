@@ -1,4 +1,4 @@
-"""The examples for the sidecar proxy work as written: that of the README, and the command lines and probes for systemd, Compose and
+"""The examples for the sidecar proxy work as written: that of the tutorial, and the command lines and probes for systemd, Compose and
 Kubernetes. debian.sh, containers.sh and kubernetes.sh run the latter on the real platforms."""
 
 import concurrent.futures
@@ -37,7 +37,7 @@ class Example(unittest.TestCase):
 
 
 @pytest.mark.quick
-class Readme(Example):
+class Tutorial(Example):
     def test_the_counter_is_exact_although_the_leader_is_killed(self):
         cluster = self.enterContext(Cluster(3, ONE_LEADER))
         leader = cluster.wait_leader()
@@ -45,11 +45,10 @@ class Readme(Example):
         (self.home / "build").symlink_to(BUILD_DIR)
         (self.home / "run/n1").mkdir(parents=True)
         (self.home / "run/n1/server.pid").write_text(str(leader.process.pid))
-        (self.home / "run/addresses").write_text(cluster.node_list)
 
-        (session,) = blocks_of("../../README.md", "A failover without errors")
+        (session,) = blocks_of("../getting-started.md", "A failover without errors")
         (start, ready), *steps = steps_in(filled(session, {"6400": free_port_base(1)}))
-        printed = self.spawn(["bash", "-c", "exec " + start.removesuffix("&")])
+        printed = self.spawn(["bash", "-c", "exec " + start.removesuffix("&")], {"RAFTKV_NODES": cluster.node_list})
         self.assertEqual(until(printed, 20, "the proxy is ready"), ready)
 
         def replies_at_the_kill():
