@@ -74,7 +74,8 @@ int report_failure(const Console& console, const CommonFlags& common, const Erro
 // The nodes for a command that acts on one shard. Node ids repeat in each shard, so it fails unless
 // --shard or the addresses leave no doubt.
 Result<std::vector<Address>> find_one_shard(const std::vector<Address>& nodes,
-                                            const CommonFlags& common);
+                                            const CommonFlags& common,
+                                            std::chrono::milliseconds timeout);
 
 using ShardRun = std::function<int(const Console&, const ProbedShard&)>;
 // Calls `run` for each shard in order, and returns the highest exit code. With several shards, each
