@@ -40,13 +40,16 @@ bool knows_topology(const NodeStatus& node) {
 
 // True for errors that waiting does not resolve, such as a wrong password or port.
 bool has_permanent_error(const NodeStatus& node) {
-  if (node.known_error != nullptr)
-    return node.known_error->rule != Rule::kHangs && node.known_error->rule != Rule::kNoPlace;
-  return node.refused && !node.error.starts_with("LOADING") && !node.error.starts_with("BUSY");
+  if (node.known_error == nullptr) return node.refused && !node.error.starts_with("BUSY");
+  const Rule rule = node.known_error->rule;
+  return rule != Rule::kHangs && rule != Rule::kNoPlace && rule != Rule::kLoading;
 }
 
 std::string unknown_topology_error(const std::vector<NodeStatus>& nodes) {
-  if (const auto up = std::ranges::find_if(nodes, &NodeStatus::up); up != nodes.end()) {
+  const auto is_starting = [](const NodeStatus& node) {
+    return node.up() || node.error.starts_with("LOADING");
+  };
+  if (const auto up = std::ranges::find_if(nodes, is_starting); up != nodes.end()) {
     return fmt::format(
         "{} is still loading its data or waiting for a leader; run 'raftkv-cli doctor', and try "
         "again",
@@ -120,6 +123,7 @@ std::vector<ProbedShard> ClusterProbe::ask(std::chrono::milliseconds timeout) {
 Result<std::vector<ProbedShard>> ClusterProbe::discover(std::chrono::milliseconds timeout) {
   constexpr std::chrono::milliseconds kRetryDelay{100};
   const auto start = Clock::now();
+  std::string error;
   // Later attempts allow more time, in case the nodes or the network are slow.
   for (auto attempt_timeout = std::min(timeout, kNodeTimeout);;) {
     std::vector<ProbedShard> shards = ask(attempt_timeout);
@@ -130,8 +134,10 @@ Result<std::vector<ProbedShard>> ClusterProbe::discover(std::chrono::millisecond
     if (is_permanent && only_ == 0) return shards;
     const auto elapsed = std::chrono::ceil<std::chrono::milliseconds>(Clock::now() - start);
     const auto remaining = timeout - elapsed - kRetryDelay;
-    if (is_permanent || remaining < kRetryDelay)
-      return std::unexpected(unknown_topology_error(nodes));
+    // An attempt that the deadline cuts short must not hide an earlier answer.
+    if (is_permanent || error.empty() || attempt_timeout >= kNodeTimeout)
+      error = unknown_topology_error(nodes);
+    if (is_permanent || remaining.count() <= 0) return std::unexpected(error);
     std::this_thread::sleep_for(kRetryDelay);
     attempt_timeout = std::min(remaining, kNodeTimeout + elapsed);
   }

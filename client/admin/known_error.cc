@@ -30,6 +30,8 @@ constexpr std::pair<std::string_view, KnownError> kErrorsByCode[] = {
       "A node without a password accepts only local connections. Run the command on the node's "
       "machine, or start the node with --requirepass_file. All nodes need the same password and "
       "TLS settings."}},
+    {"LOADING",
+     {Rule::kLoading, "Wait until the node has loaded its data; its log shows the progress."}},
     {"NOTLS",
      {Rule::kTls,
       "Specify --tls, and also --cacert unless the node's certificate was issued by a public CA."}},

@@ -123,6 +123,13 @@ std::string node_display_name(const NodeStatus& node) {
 void read_info(NodeStatus& node) {
   const InfoText& info = node.info;
   const auto id = info.number("raft_node_id");
+  // A node has no Raft state to report while it imports a file or checks its log.
+  if (!id && info.text("loading") == "1") {
+    node.refused = true;
+    node.error = "LOADING the node is loading its data";
+    node.known_error = known_error_of_reply(node.error);
+    return;
+  }
   if (!id) {
     node.error = "not a RaftKV node: INFO has no raft_node_id";
     node.known_error = &kNotRaftkv;

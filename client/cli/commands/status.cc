@@ -32,7 +32,7 @@ std::string lag_text(const ClusterStatus& status, const NodeStatus& node) {
 }
 
 std::string_view node_state_name(const ClusterStatus& status, const NodeStatus& node) {
-  if (node.refused) return "error";
+  if (node.refused) return node.error.starts_with("LOADING") ? "loading" : "error";
   if (!node.up()) return "unreachable";
   const std::string_view membership = node.member_state;
   if (membership == "removed" || membership == "waiting") return membership;

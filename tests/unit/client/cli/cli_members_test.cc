@@ -174,6 +174,19 @@ TEST(CliMembers, ListsThemAsTheLeaderSeesThem) {
   EXPECT_EQ(json["members"][0]["lag"], 4);
 }
 
+TEST(CliMembers, ALoadingNodeDoesNotPassForAnUnshardedCluster) {
+  const std::string replaying = "raft_node_id:1\r\nraft_leader_id:2\r\nraft_applied_index:7\r\n";
+  for (const Answer& info :
+       {text("-LOADING"), bulk("loading:1\r\n"), bulk("loading:1\r\n" + replaying)}) {
+    FakeNode node([&info](const Args& args) { return args[0] == "INFO" ? info : ok(); });
+    const std::string nodes = "--nodes=" + node.address().to_string();
+    const CliRun run = cli({"members", "remove", "--id=2", "--deadline=2", nodes});
+    EXPECT_EQ(run.exit_code, kExitFailed);
+    EXPECT_THAT(run.err, HasSubstr("its data"));
+    EXPECT_THAT(cli({"status", nodes}).out, ::testing::Not(HasSubstr("not a RaftKV node")));
+  }
+}
+
 TEST(CliMembers, WithoutALeaderTheListFailsAtItsDeadline) {
   FakeCluster cluster(1);
   cluster.lead(0);
