@@ -20,8 +20,6 @@ using Kind = ErrorCode;
 
 // The polling interval: no message tells a client that a change is done.
 constexpr std::chrono::milliseconds kPause{100};
-// Enough for several elections: a cluster without a leader for this long has no quorum.
-constexpr std::chrono::seconds kLeaderWaitMax{10};
 
 std::unexpected<ChangeFailure> failure(Kind kind, std::string text) {
   return std::unexpected(ChangeFailure{kind, std::move(text)});

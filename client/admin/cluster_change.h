@@ -2,6 +2,7 @@
 // until it shows the change. Idempotent: a change that is already made is not sent again.
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <functional>
 #include <string>
@@ -13,6 +14,9 @@
 #include "client/progress_deadline.h"
 
 namespace raftkv::client {
+
+// Enough for several elections: a cluster without a leader for this long has no quorum.
+inline constexpr std::chrono::seconds kLeaderWaitMax{10};
 
 class ClusterChange {
  public:

@@ -38,6 +38,11 @@ bool knows_topology(const NodeStatus& node) {
   return node.shard.configured || (node.applied_index != 0 && node.info.text("loading") != "1");
 }
 
+bool is_trusted(const NodeStatus& node, TopologySource source) {
+  return knows_topology(node) &&
+         (node.shard.configured || node.role == "leader" || source == TopologySource::kAnyNode);
+}
+
 // True for errors that waiting does not resolve, such as a wrong password or port.
 bool has_permanent_error(const NodeStatus& node) {
   if (node.known_error == nullptr) return node.refused && !node.error.starts_with("BUSY");
@@ -46,6 +51,8 @@ bool has_permanent_error(const NodeStatus& node) {
 }
 
 std::string unknown_topology_error(const std::vector<NodeStatus>& nodes) {
+  if (std::ranges::any_of(nodes, knows_topology))
+    return "no leader responded in time; run 'raftkv-cli doctor'";
   const auto is_starting = [](const NodeStatus& node) {
     return node.up() || node.error.starts_with("LOADING");
   };
@@ -64,11 +71,12 @@ std::string unknown_topology_error(const std::vector<NodeStatus>& nodes) {
 }
 
 // Asks only the fastest node, so that one which hangs delays no command in an unsharded cluster.
-bool may_have_shards(const std::vector<Address>& nodes, std::chrono::milliseconds timeout) {
+bool may_have_shards(const std::vector<Address>& nodes, std::chrono::milliseconds timeout,
+                     TopologySource source) {
   const NodeStatus node =
       query_one(fastest_first(nodes, timeout).front(), std::min(timeout, kNodeTimeout));
   if (node.refused && has_permanent_error(node)) return false;
-  return node.shard.configured || node.leader_id == 0 || !knows_topology(node);
+  return node.shard.configured || node.leader_id == 0 || !is_trusted(node, source);
 }
 
 }  // namespace
@@ -120,16 +128,18 @@ std::vector<ProbedShard> ClusterProbe::ask(std::chrono::milliseconds timeout) {
   return newer;
 }
 
-Result<std::vector<ProbedShard>> ClusterProbe::discover(std::chrono::milliseconds timeout) {
+Result<std::vector<ProbedShard>> ClusterProbe::discover(std::chrono::milliseconds timeout,
+                                                        TopologySource source) {
   constexpr std::chrono::milliseconds kRetryDelay{100};
   const auto start = Clock::now();
+  const auto trusted = [source](const NodeStatus& node) { return is_trusted(node, source); };
   std::string error;
   // Later attempts allow more time, in case the nodes or the network are slow.
   for (auto attempt_timeout = std::min(timeout, kNodeTimeout);;) {
     std::vector<ProbedShard> shards = ask(attempt_timeout);
     if (shards.empty()) return std::unexpected(no_such_shard(only_));
     const std::vector<NodeStatus>& nodes = shards.front().status.nodes;
-    if (!shards_.empty() || std::ranges::any_of(nodes, knows_topology)) return shards;
+    if (!shards_.empty() || std::ranges::any_of(nodes, trusted)) return shards;
     const bool is_permanent = std::ranges::all_of(nodes, has_permanent_error);
     if (is_permanent && only_ == 0) return shards;
     const auto elapsed = std::chrono::ceil<std::chrono::milliseconds>(Clock::now() - start);
@@ -229,10 +239,11 @@ std::string no_such_shard(int64_t number) {
 }
 
 Result<std::vector<ProbedShard>> find_shards(const std::vector<Address>& nodes, int64_t only,
-                                             std::chrono::milliseconds timeout) {
-  if (only == 0 && !may_have_shards(nodes, timeout))
+                                             std::chrono::milliseconds timeout,
+                                             TopologySource source) {
+  if (only == 0 && !may_have_shards(nodes, timeout, source))
     return std::vector<ProbedShard>{{.number = 1, .nodes = nodes, .slots = SlotSet::all()}};
-  std::vector<ProbedShard> shards = RAFTKV_TRY(ClusterProbe(nodes, only).discover(timeout));
+  std::vector<ProbedShard> shards = RAFTKV_TRY(ClusterProbe(nodes, only).discover(timeout, source));
   if (shards.size() > 1 && !shards.back().listed) {
     return std::unexpected(
         fmt::format("{} is not part of the same cluster as the other nodes; check --nodes",

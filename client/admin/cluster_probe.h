@@ -29,6 +29,10 @@ struct ProbedShard {
   bool has_not_joined() const;
 };
 
+// Which nodes are trusted if they report that the cluster is unsharded. A follower may have missed
+// the creation of the shards, but some commands must work without a leader.
+enum class TopologySource : uint8_t { kLeader, kAnyNode };
+
 class ClusterProbe {
  public:
   // `only`: the number of the one shard that matters; 0: all do.
@@ -41,7 +45,8 @@ class ClusterProbe {
   // Repeats ask() until a node that knows the topology has answered, and fails after `timeout`.
   // Never empty. If all nodes reject the query, for example because of a wrong password, the result
   // has the given nodes as shard 0, and the caller's next request reports that.
-  Result<std::vector<ProbedShard>> discover(std::chrono::milliseconds timeout);
+  Result<std::vector<ProbedShard>> discover(std::chrono::milliseconds timeout,
+                                            TopologySource source);
 
  private:
   struct Shard {
@@ -70,6 +75,7 @@ std::string no_such_shard(int64_t number);
 // The shards of `nodes`, or only shard `only` unless that is 0. See ClusterProbe::discover().
 // Without shards, `status` may be empty.
 Result<std::vector<ProbedShard>> find_shards(const std::vector<Address>& nodes, int64_t only,
-                                             std::chrono::milliseconds timeout);
+                                             std::chrono::milliseconds timeout,
+                                             TopologySource source = TopologySource::kLeader);
 
 }  // namespace raftkv::client

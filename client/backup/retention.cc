@@ -33,10 +33,11 @@ int64_t snapshot_unix_ms(const storage::SnapshotHeader& header) {
 }  // namespace
 
 Result<> check_may_remove_old_files(const BackupPlan& plan, const std::string& shard_id) {
-  const auto shards =
-      ClusterProbe(plan.nodes, 0).discover(plan.retry_timeout).value_or(std::vector<ProbedShard>());
+  const auto shards = ClusterProbe(plan.nodes, 0)
+                          .discover(plan.retry_timeout, TopologySource::kLeader)
+                          .value_or(std::vector<ProbedShard>());
   if (shards.empty() || shards.front().number == 0)
-    return std::unexpected("old files will not be deleted (--keep) until a node is reachable");
+    return std::unexpected("old files will not be deleted (--keep) until the leader is reachable");
   const std::string location = plan.location.canonical_text();
   SlotSet served;
   for (const ProbedShard& shard : shards) {

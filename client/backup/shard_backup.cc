@@ -113,7 +113,9 @@ Result<> check_stands_for_shard(const ProbedShard& shard) {
 Result<ShardBackups> back_up_shards(const BackupPlan& plan, int64_t only) {
   constexpr int kRoundsMax = 10;
   ClusterProbe probe(plan.nodes, only);
-  auto shards = without_unlisted(RAFTKV_TRY(probe.discover(plan.retry_timeout)));
+  // A follower's data is worth archiving even if there is no leader.
+  auto shards =
+      without_unlisted(RAFTKV_TRY(probe.discover(plan.retry_timeout, TopologySource::kAnyNode)));
   ShardBackups backups;
   std::map<uint32_t, SlotSet> archived;  // the slots that each shard has had all through its backup
   std::map<uint32_t, uint64_t> gained;   // gained_time_ms() before its backup
@@ -134,7 +136,8 @@ Result<ShardBackups> back_up_shards(const BackupPlan& plan, int64_t only) {
     // The target of a handoff has yet to hear of it.
     if (archivers.empty()) std::this_thread::sleep_for(kNodeTimeout);
     const bool was_single = shards.size() == 1;
-    shards = without_unlisted(probe.ask(kNodeTimeout));
+    shards =
+        without_unlisted(RAFTKV_TRY(probe.discover(plan.retry_timeout, TopologySource::kLeader)));
     for (const ProbedShard& shard : shards) {
       RAFTKV_TRY(check_stands_for_shard(shard));
     }

@@ -82,7 +82,8 @@ int report_failure(const Console& console, const CommonFlags& common, const Erro
 Result<std::vector<Address>> find_one_shard(const std::vector<Address>& nodes,
                                             const CommonFlags& common,
                                             std::chrono::milliseconds timeout) {
-  const auto shards = RAFTKV_TRY(find_shards(nodes, common.shard, timeout));
+  const auto shards =
+      RAFTKV_TRY(find_shards(nodes, common.shard, timeout, TopologySource::kAnyNode));
   if (shards.size() == 1) return shards.front().nodes;
   const auto has = [](const ProbedShard& shard) {
     return [&shard](const Address& node) { return std::ranges::count(shard.nodes, node) != 0; };

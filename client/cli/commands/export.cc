@@ -56,7 +56,8 @@ class ExportCommand : public CliCommand {
     if (format_ != "redis" && format_ != "valkey")
       return report_usage_error(
           console, common, fmt::format("--format must be 'redis' or 'valkey', not '{}'", format_));
-    const auto shards = find_shards(nodes, common.shard, common.timeout());
+    const auto shards =
+        find_shards(nodes, common.shard, common.timeout(), TopologySource::kAnyNode);
     if (!shards) return report_error(console, common, shards.error().text);
     if (shards->size() > 1) return export_all(console, common, *shards);
     plan_.nodes = shards->front().nodes;

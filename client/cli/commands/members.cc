@@ -71,14 +71,15 @@ class ChangeCommand : public CliCommand {
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
     const auto start = Clock::now();
+    const std::chrono::seconds limit(deadline_s_);
     const auto shard = find_one_shard(
-        nodes, common, deadline_s_ == 0 ? common.timeout() : std::chrono::seconds(deadline_s_));
+        nodes, common, deadline_s_ == 0 ? kLeaderWaitMax : std::min(limit, kLeaderWaitMax));
     if (!shard) return report_error(console, common, shard.error().text);
     if (common.shard != 0) shard_flag_ = fmt::format(" --shard {}", common.shard);
     const auto notify = [&](const std::string& line) {
       if (!common.json) console.err(line + "\n");
     };
-    const auto fixed = fixed_deadline(start, std::chrono::seconds(deadline_s_));
+    const auto fixed = fixed_deadline(start, limit);
     ClusterChange change(*shard, ProgressDeadline(kChangeStallTimeout, fixed), notify);
     const ClusterChange::Outcome outcome = execute(change);
     if (!outcome) {

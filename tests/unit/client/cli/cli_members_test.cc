@@ -187,6 +187,13 @@ TEST(CliMembers, ALoadingNodeDoesNotPassForAnUnshardedCluster) {
   }
 }
 
+TEST(CliMembers, CommandsForAllShardsDoNotTrustAFollowerThatReportsNone) {
+  FakeCluster followers(2);
+  const CliRun run = followers.run({"upgrade", "finish", "--timeout_ms=1000"});
+  EXPECT_EQ(run.exit_code, kExitFailed);
+  EXPECT_THAT(followers.changes(), ::testing::IsEmpty());
+}
+
 TEST(CliMembers, WithoutALeaderTheListFailsAtItsDeadline) {
   FakeCluster cluster(1);
   cluster.lead(0);
