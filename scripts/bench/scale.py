@@ -56,8 +56,12 @@ def wait_serving(server, keys):
     assert key_count(server) == keys, f"the server has {key_count(server)} of {keys} keys"
 
 
-def wait_replicated(server, keys):
-    wait_for(server, lambda: key_count(server) == keys and info(server, "persistence")["loading"] == "0")
+def wait_loaded(server, keys):
+    def is_loaded():
+        return info(server, "persistence")["loading"] == "0"
+
+    # A starting node cannot count its keys, and a load may begin between two requests.
+    wait_for(server, lambda: is_loaded() and key_count(server) == keys and is_loaded())
 
 
 def cli(*words):
@@ -93,7 +97,7 @@ def measure_peer(program, dump, keys):
         figures = measure_alone(server, lambda: server.start(server.flags), server.folder.name, dump, keys)
         with Peer(program, ()) as replica, timed(figures, "catch_up"):
             assert replica.call("REPLICAOF", *server.address) == "OK"
-            wait_replicated(replica, keys)
+            wait_loaded(replica, keys)
     return figures
 
 
@@ -104,10 +108,10 @@ def measure_raftkv(flags, dump, keys):
         figures["disk"] = allocated_mib(node.data_dir) * 2**20 / GB
         nodes = f"--nodes={cluster.node_list}"
         new = cluster.new_node(2)
-        wait_for(new, new.raft)
+        wait_loaded(new, keys=0)
         with timed(figures, "catch_up"):
             cli("members", "add", nodes, "--id=2", f"--client={HOST}:{new.port}", f"--peer={HOST}:{new.peer_port}")
-            wait_replicated(new, keys)
+            wait_loaded(new, keys)
         cli("backup", nodes, "--to", archive)
         cluster.kill_all()
         with RaftKV(1, [*flags, f"--import_rdb={restored}"]).unstarted() as successor, timed(figures, "restore"):

@@ -152,7 +152,7 @@ class ThreeNodes(Campaign):
         cluster = RaftKV(3, [f"--maxmemory={round(gigabytes * GB / FULLNESS)}", EVICTION, *flags], spare=1)
         super().__init__(cluster, Mixed(), gigabytes)
         self.phases = phases
-        self.blocks = 0
+        self.blocks = self.first_fill_blocks = 0
         self.term = None  # only a planned election may change it
         addresses = [*cluster.addresses, (HOST, cluster.spare_ports[0])]
         self.writers = [Writer(i, addresses, lambda: Mixed.random_hash(self.blocks + 1), self.report) for i in range(WRITERS)]
@@ -206,6 +206,7 @@ class ThreeNodes(Campaign):
             self.check_node(node, self.keys())
         for writer in self.writers:
             writer.verify(self.cluster, writer.acknowledged)
+        self.compare_replicas()
         self.check_term()
 
     def highest_term(self):
@@ -228,14 +229,12 @@ class ThreeNodes(Campaign):
         self.check_term()
 
     def compare_replicas(self):
-        nodes = self.cluster.nodes
-        self.wait_ready(*nodes)
         with self.report.step("comparing the digests"):
             index, skipped = raft_number(self.leader(), "applied_index"), None
 
             def agree():
                 nonlocal skipped
-                states = [node.raft() for node in nodes]
+                states = [node.raft() for node in self.cluster.nodes]
                 assert all(state["raft_digest_mismatches"] == state["raft_digest_undecided"] == "0" for state in states), "the nodes differ"
                 # A node skips a check while it is busy with a periodic one.
                 counts = [state["raft_digest_skipped"] for state in states]
@@ -250,16 +249,17 @@ class ThreeNodes(Campaign):
 
     def fill(self):
         """Adds blocks until the fullest node has the requested size."""
-        self.fill_until_full(self.cluster.nodes)
-
-    def fill_until_full(self, nodes):
         with self.leader().connect(self.limit_s) as connection:
-            while (used := max(map(used_memory, nodes))) < self.gigabytes * GB:
-                with self.report.timed_write(f"the pipeline of block {self.blocks}"):
-                    self.data.writes.run(connection, self.blocks)
-                self.blocks += 1
+            while max(map(used_memory, self.cluster.nodes)) < self.gigabytes * GB:
                 assert self.blocks < 2 * blocks_in(self.gigabytes), "the dataset has stopped growing, so keys are being lost or evicted"
-                self.report.progress(f"{used / GB:.2f} of {self.gigabytes:g} GB")
+                self.add_block(connection)
+        self.first_fill_blocks = self.first_fill_blocks or self.blocks
+
+    def add_block(self, connection):
+        with self.report.timed_write(f"the pipeline of block {self.blocks}"):
+            self.data.writes.run(connection, self.blocks)
+        self.blocks += 1
+        self.report.progress(f"wrote {self.blocks} of about {blocks_in(self.gigabytes)} blocks")
 
     def rolling_restart(self):
         leader = self.leader()
@@ -292,7 +292,6 @@ class ThreeNodes(Campaign):
         with self.report.step(f"the catch-up of {follower}"):
             self.wait_ready(follower)
         assert raft_number(follower, "snapshots_installed") > installed, f"{follower} has caught up without a snapshot"
-        self.compare_replicas()
 
     def extend_log(self, leader, size):
         value = os.urandom(256 << 10)
@@ -303,7 +302,7 @@ class ThreeNodes(Campaign):
     def replace(self):
         old, nodes = self.cluster.followers()[-1], self.cluster.node_list
         new = self.cluster.new_node(4)
-        self.wait(f"{new} responds", new.raft)
+        self.wait(f"{new} has started", lambda: not is_loading(new))
         addresses = f"--client={HOST}:{new.port}", f"--peer={HOST}:{new.peer_port}"
         self.cli("members", "replace", "--nodes", nodes, "--id", old.id, "--new_id", new.id, *addresses)
         if is_loading(new):
@@ -328,17 +327,18 @@ class ThreeNodes(Campaign):
 
     def flush_refill(self):
         self.read_all()
-        self.check()
         leader = self.leader()
         self.write(leader, "FLUSHALL")
         for writer in self.writers:
             writer.first_kept = writer.acknowledged + 1  # the write in flight may have preceded the flush
         self.blocks = 0
-        self.fill_until_full([leader])  # without waiting for the followers to apply the flush
+        # Not fill(), which would stop early if a node still counted the flushed data.
+        with leader.connect(self.limit_s) as connection:
+            while self.blocks < self.first_fill_blocks:
+                self.add_block(connection)
 
     def read_all(self):
         self.read_back(self.leader(), range(self.blocks))
-        self.compare_replicas()
 
 
 def main():
