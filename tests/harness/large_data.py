@@ -114,6 +114,12 @@ class Mixed:
         self.writes = Pipeline(write for writes, _ in keys for write in writes)
         self.reads = Pipeline(read for _, read in keys)
 
+    def restores(self, connection):
+        """A pipeline with the effect of `writes`, at half the cost for the server. The server must already have block 0."""
+        keys = [key for _, key, *_ in self.reads.commands]
+        payloads = connection.pipeline([("DUMP", numbered(key.encode(), 0)) for key in keys])
+        return Pipeline((("RESTORE", key, 0, payload), b"+OK\r\n") for key, payload in zip(keys, payloads, strict=True))
+
     @classmethod
     def random_hash(cls, blocks):
         return f"user:{random.randrange(blocks):05}:{random.randrange(cls.HASHES)}"

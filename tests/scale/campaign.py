@@ -147,12 +147,14 @@ class SingleNode(Campaign):
 
 class ThreeNodes(Campaign):
     PHASES = ("rolling_restart", "leader_crash", "follower_snapshot", "replace", "backup_restore", "flush_refill")
+    ORDINARY_INTERVAL = 8  # one in so many blocks is written with ordinary commands, and the others with RESTORE
 
     def __init__(self, gigabytes, flags, phases=PHASES):
         cluster = RaftKV(3, [f"--maxmemory={round(gigabytes * GB / FULLNESS)}", EVICTION, *flags], spare=1)
         super().__init__(cluster, Mixed(), gigabytes)
         self.phases = phases
         self.blocks = self.first_fill_blocks = 0
+        self.restores = None
         self.term = None  # only a planned election may change it
         addresses = [*cluster.addresses, (HOST, cluster.spare_ports[0])]
         self.writers = [Writer(i, addresses, lambda: Mixed.random_hash(self.blocks + 1), self.report) for i in range(WRITERS)]
@@ -257,7 +259,8 @@ class ThreeNodes(Campaign):
 
     def add_block(self, connection):
         with self.report.timed_write(f"the pipeline of block {self.blocks}"):
-            self.data.writes.run(connection, self.blocks)
+            (self.restores if self.blocks % self.ORDINARY_INTERVAL else self.data.writes).run(connection, self.blocks)
+        self.restores = self.restores or self.data.restores(connection)
         self.blocks += 1
         self.report.progress(f"wrote {self.blocks} of about {blocks_in(self.gigabytes)} blocks")
 
