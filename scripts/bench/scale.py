@@ -153,7 +153,7 @@ def run(flags, gigabytes="0.25,1", rounds=3, peer=None):
 
     One node that has replaced Redis is compared with the peer, for strings and for mixed data of each size. Both start from
     the peer's dump, and both write dump.rdb for a snapshot. Times are elapsed times, so the machine must be idle. It needs
-    three times the largest size in memory, and eight times in --dir. docs/operating/sizing.md explains the rows."""
+    three times the largest size in memory, and eight times in --dir. docs/reference/sizing.md explains the rows."""
     columns = {}
     for data in Strings(), Mixed():
         for size in gigabytes:
