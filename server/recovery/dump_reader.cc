@@ -165,7 +165,9 @@ class DumpReader {
   }
 
   void index_keys() {
-    while (dump_.databases.finish_load_slice()) continue;
+    data::Databases& databases = dump_.databases;
+    while (databases.finish_load_slice())
+      options_.meter->report("indexing TTLs", databases.size_with_expiry(), databases.size());
   }
 
   std::string load_aux_field(std::string_view name, std::string_view value) {

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <charconv>
 #include <cstring>
+#include <utility>
 
 #include "base/wire.h"
 #include "storage/snapshot/format/crc64.h"
@@ -42,8 +43,15 @@ bool RdbInput::fail_in(std::string_view what) {
 }
 
 void RdbInput::digest() {
-  checksum_ = crc64(checksum_, {buffer_.data() + digested_, begin_ - digested_});
+  const std::string_view consumed(buffer_.data() + digested_, begin_ - digested_);
+  checksum_ = crc64(checksum_, consumed);
   digested_ = begin_;
+  if (tap_ && !consumed.empty()) tap_(consumed);
+}
+
+void RdbInput::set_tap(Tap tap) {
+  digest();
+  tap_ = std::move(tap);
 }
 
 uint64_t RdbInput::checksum() {

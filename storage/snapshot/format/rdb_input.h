@@ -45,6 +45,11 @@ class RdbInput {
   [[nodiscard]] bool take(std::string_view& value, size_t bytes, const char* what);
   static constexpr size_t kRawReadBytesMax = 64;
 
+  // Passes all bytes that are consumed from now on to `tap`, in non-empty pieces. The last piece
+  // comes with the next call, whose `tap` may be empty.
+  using Tap = std::function<void(std::string_view)>;
+  void set_tap(Tap tap);
+
   // True at the end of the source; false before it, and when reading fails.
   bool at_end();
 
@@ -84,6 +89,7 @@ class RdbInput {
   uint64_t checksum_ = 0;  // of all before buffer_[digested_]
   std::string packed_;     // scratch space for a compressed string
   char text_[24];          // scratch space for the text of an integer-encoded string
+  Tap tap_;
   Error error_;
 };
 

@@ -10,6 +10,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <string_view>
 #include <unordered_map>
 #include <vector>
 
@@ -95,6 +96,11 @@ inline constexpr char kWithMemberTtls[] = "with per-member TTLs";
 inline constexpr uint8_t kTypeHashOfValkey = 22;
 void encode_hash_for_valkey(const data::ValueRef& value, RdbEncoder& out);
 bool has_field_ttls(const data::ValueRef& value);
+
+// The opcode and name of the AUX fields that may follow a stream, and are a part of it (stream.cc).
+// Their values are never compressed.
+inline constexpr std::string_view kActiveTimesField = "\xfa\x0draftkv-active";
+inline constexpr std::string_view kActiveTimesName = kActiveTimesField.substr(2);
 
 // Writes a stream with its key and expiry in the format of Redis 7.0, which Valkey reads. The
 // stream must have no pending entries released by XNACK.

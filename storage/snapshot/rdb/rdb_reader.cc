@@ -201,7 +201,7 @@ bool RdbReader::read_key_of_type(uint8_t type, std::string unsupported,
   // KeyDB writes version 9, and only decode_value() recognizes its member TTLs.
   constexpr unsigned kVersionOfKeyDb = 9;
   if (options_.skips_containers && unsupported.empty() && version_ > kVersionOfKeyDb) {
-    if (const std::optional<bool> skipped = skip_container(*code, input_)) {
+    if (const std::optional<bool> skipped = skip_or_copy_container(*code)) {
       found = Item::kKey;
       return *skipped || input_.fail_in("key " + printable_key(key_));
     }
@@ -229,6 +229,19 @@ bool RdbReader::read_key_of_type(uint8_t type, std::string unsupported,
   const bool is_empty_container = !is_string && container_.type() == data::Type::kString;
   if (!is_empty_container) found = Item::kKey;
   return true;
+}
+
+void RdbReader::copy_containers_to(CopyPiece copy) {
+  options_.skips_containers = true;
+  copy_ = std::move(copy);
+}
+
+std::optional<bool> RdbReader::skip_or_copy_container(uint8_t code) {
+  if (!copy_ || code == rdb::kTypeString) return skip_container(code, input_);
+  input_.set_tap([this, code](std::string_view piece) { copy_(code, piece); });
+  const std::optional<bool> skipped = skip_container(code, input_);
+  input_.set_tap({});
+  return skipped;
 }
 
 // Refuses a function library in the format of Redis 7.0's release candidates. Reads only its name,

@@ -9,6 +9,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -58,6 +59,11 @@ class RdbReader {
   // Frees value() and container() now, and not only with the next key.
   void release_value();
 
+  // Turns on RdbReaderOptions::skips_containers, and passes the encoding of each skipped container
+  // to `copy`, in pieces. database(), key() and expiry_ms() are already valid during these calls.
+  using CopyPiece = std::function<void(uint8_t type, std::string_view piece)>;
+  void copy_containers_to(CopyPiece copy);
+
   // From now on times are converted for a dataset with this epoch (data::Databases::unix_epoch).
   void set_unix_epoch(data::TimeMs epoch) { unix_epoch_ = epoch; }
 
@@ -88,6 +94,7 @@ class RdbReader {
   bool skip_key_flags();
   bool key_with_metadata(std::optional<Item>& found);
   bool read_key_of_type(uint8_t type, std::string unsupported, std::optional<Item>& found);
+  std::optional<bool> skip_or_copy_container(uint8_t code);
   bool read_old_format_library();
   bool module_data();
   bool end();
@@ -95,6 +102,7 @@ class RdbReader {
 
   RdbInput input_;
   RdbReaderOptions options_;
+  CopyPiece copy_;
   unsigned version_ = 0;  // 0: the header was not read yet
   bool ended_ = false;
   bool checksum_missing_ = false;

@@ -52,9 +52,17 @@ class SnapshotRewriter {
     const bool needs_newer = version == 0 || reader_.version() > rdb::kVersionWritten;
     version = std::max(version, needs_newer ? reader_.version() : kVersionOfRedis4);
     out_.header(version);
+    if (version >= rdb::kVersionWritten) {
+      reader_.copy_containers_to(
+          [this](uint8_t type, std::string_view piece) { copy_piece(type, piece); });
+    }
     while (item != Item::kEnd && written_) {
       const bool is_own_field = item == Item::kAux && reader_.name().starts_with("raftkv");
-      if (keeps_own_fields || !is_own_field) RAFTKV_TRY(encode(item, version));
+      if (is_own_field && reader_.name() == kActiveTimesName) {
+        copy_active_times();
+      } else if (keeps_own_fields || !is_own_field) {
+        RAFTKV_TRY(encode(item, version));
+      }
       out_.pause();
       item = RAFTKV_TRY(reader_.next());
     }
@@ -74,16 +82,36 @@ class SnapshotRewriter {
       database_ = reader_.database();
       out_.database(database_, reader_.keys_announced(), reader_.keys_with_expiry_announced());
     }
-    if (item != Item::kKey) return {};
+    if (item != Item::kKey || std::exchange(copies_key_, false)) return {};
     if (version >= rdb::kVersionOfValkey && reader_.type() == data::Type::kStream &&
         has_released_entries(reader_.container())) {
       return std::unexpected(
           "Valkey's format cannot store the entries that XNACK has released in " +
           printable_key(reader_.key()) + "; claim or acknowledge them");
     }
-    if (database_ != reader_.database()) out_.database(database_ = reader_.database());
+    select_database();
     encode_key_for_version(reader_, version, out_);
     return {};
+  }
+
+  void select_database() {
+    if (database_ != reader_.database()) out_.database(database_ = reader_.database());
+  }
+
+  // All servers since Redis 7.0 read the common encodings of containers, so these are not decoded.
+  void copy_piece(uint8_t type, std::string_view piece) {
+    if (!std::exchange(copies_key_, true)) {
+      select_database();
+      out_.begin_entry(reader_.key(), type, reader_.expiry_ms());
+    }
+    block_.bytes += piece;
+    out_.pause();
+  }
+
+  void copy_active_times() {
+    block_.bytes += kActiveTimesField;
+    out_.length(reader_.value().size());
+    block_.bytes += reader_.value();
   }
 
   void flush(bool ends) {
@@ -103,6 +131,7 @@ class SnapshotRewriter {
   RdbEncoder out_{block_, [this] { flush(/*ends=*/false); }};
   uint64_t checksum_ = 0;
   uint32_t database_ = 0;
+  bool copies_key_ = false;  // copy_piece() has begun the current key
 };
 
 }  // namespace

@@ -40,8 +40,6 @@ constexpr uint8_t kStreamCodes[] = {kTypeStreamV1, kTypeStreamWithCounts,
                                     kTypeStreamWithActiveTimes, kTypeStreamWithProducers,
                                     kTypeStreamWithReleased};
 
-// The opcode of an AUX field, and its name as a string.
-constexpr std::string_view kActiveTimesField = "\xfa\x0draftkv-active";
 constexpr size_t kTimesPerAuxFieldMax = 1024;
 constexpr size_t kTimeBytes = 8;
 constexpr uint64_t kNeverInFile = ~uint64_t{0};

@@ -14,6 +14,7 @@
 #include "storage/data/type/sorted_set.h"
 #include "storage/data/type/stream.h"
 #include "storage/snapshot/format/listpack.h"
+#include "storage/snapshot/rdb/rdb_valkey.h"
 #include "tests/unit/storage/snapshot/rdb_kit.h"
 
 namespace raftkv::test {
@@ -91,6 +92,57 @@ TEST_F(BulkLoad, ContainersStayEqualUnderFurtherWrites) {
     write_containers(*keyspace, 2);
   }
   EXPECT_TRUE(loaded_.digest(1) == written_.digest(1));
+}
+
+TEST_F(BulkLoad, ADumpHasTheSameDataAsItsSnapshot) {
+  write_containers(written_, 1);
+  write_expiring_keys(10);
+  written_.set_expiry("list0", 5000);
+  {
+    auto stream = written_.edit<data::Stream>("stream3");
+    auto groups = stream->groups();
+    const uint64_t group = groups.create("group", {}, 0);
+    for (const char* name : {"a", "b", "c", "d"})
+      groups.set_active(group, groups.touch_consumer(group, name, 20), 10);
+  }
+  storage::RdbBlock block;
+  storage::RdbEncoder encoder(block);
+  encoder.header(storage::rdb::kVersionWithFieldTtls);
+  encoder.aux("raftkv-index", "1");
+  written_.for_each([&](const data::Entry& entry) {
+    const auto database = static_cast<uint32_t>(data::key_of(entry).back() % 2);
+    encoder.database(database);
+    encoder.entry(entry);
+    databases_.at(database).set_value(data::key_of(entry), data::share(entry),
+                                      data::expiry_of(entry));
+  });
+  encoder.end_mark();
+  const std::string snapshot = with_checksum(packed(block, /*compress=*/false));
+
+  for (const unsigned version : {storage::rdb::kVersionWritten, storage::rdb::kVersionOfValkey}) {
+    std::string dump;
+    const auto rewrite = [&](std::string_view bytes) {
+      storage::ViewSource source(bytes);
+      dump.clear();
+      return storage::rewrite_as_dump(source, version, [&](std::string_view piece) {
+        dump += piece;
+        return Result<>();
+      });
+    };
+    std::string damaged = snapshot;
+    damaged[damaged.find("nnnn", damaged.find("list0"))] = 'x';
+    EXPECT_FALSE(rewrite(damaged).has_value());
+    ASSERT_TRUE(rewrite(snapshot).has_value());
+    // Encoding the list again would have compressed it.
+    EXPECT_TRUE(dump.contains(snapshot.substr(snapshot.find("list0"), 300'000)));
+
+    storage::ViewSource source(dump);
+    storage::RdbReader reader(source, {.own = true});
+    data::Databases dumped(1);
+    while (reader.next().value() == storage::RdbReader::Item::kKey)
+      ASSERT_TRUE(storage::store_key(reader, dumped));
+    EXPECT_TRUE(dumped.digest(1) == databases_.digest(1));
+  }
 }
 
 TEST_F(BulkLoad, KeysExpireInTheSameOrder) {
