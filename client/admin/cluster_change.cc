@@ -169,14 +169,15 @@ ClusterChange::Outcome ClusterChange::wait_for_new_voter(uint64_t id, const std:
   const Outcome outcome = wait_while([&](const MembersView& view) {
     const MemberView* member = view.find(id);
     if (member == nullptr) return fmt::format("node {} is no longer a member", id);
+    // Voters are checked too, because before release 1.3 a leader promotes a learner that is
+    // loading.
+    std::string loading = poll_loading(view, *member, deadline_);
+    if (!loading.empty()) return loading;
     if (!member->leader && !member->active.value_or(false)) {
       return fmt::format("node {} was added as a {} but is unresponsive: {}", id, member->role,
                          new_node.error());
     }
-    // Voters are checked too, because before release 1.3 a leader promotes a learner that is
-    // loading.
-    std::string loading = poll_loading(view, *member, deadline_);
-    if (!loading.empty() || (member->voter() && view.stable())) return loading;
+    if (member->voter() && view.stable()) return std::string();
     const uint64_t lag = member->lag.value_or(0);
     return fmt::format("node {} is catching up as a learner ({} {} behind)", id, lag,
                        lag == 1 ? "entry" : "entries");
@@ -190,8 +191,7 @@ ClusterChange::Outcome ClusterChange::wait_for_data(
   std::set<uint64_t> loaded;  // not polled again, because their progress would hide another's stall
   return wait_while([&](const MembersView& view) {
     for (const MemberView& member : view.members) {
-      if (!matters(member) || !member.active.value_or(false) || loaded.contains(member.id))
-        continue;
+      if (!matters(member) || loaded.contains(member.id)) continue;
       const std::string loading = poll_loading(view, member, deadline_);
       if (!loading.empty()) return loading + "; use --force to proceed without waiting";
       loaded.insert(member.id);

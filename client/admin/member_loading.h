@@ -11,7 +11,7 @@ namespace raftkv::client {
 
 // Returns what the member is still doing, such as "node 4 is loading its data (25%)", and records
 // its progress in `deadline`. Returns an empty string once it has applied the log up to the
-// membership in `view`, which must come from the leader.
+// membership in `view`, which must come from the leader, or if the member is down.
 std::string poll_loading(const MembersView& view, const MemberView& member,
                          ProgressDeadline& deadline);
 

@@ -66,17 +66,17 @@ class PreStopHook(unittest.TestCase):
         cat() { :; }
         date() { echo "$clock"; }
         sleep() { clock=$((clock + 300)); }
-        probe() { ! in_list "$1" "$LOADING" || [ "$clock" -ge 3000 ]; }
+        probe() { ! in_list "$1" "$LOADING" || [ "$clock" -ge 3000 ] || [ "$2" = "/readyz?exclude=$FAILED" ]; }
         info_of() {
           if in_list "$1" "$LOADING"; then eval "printf '%s\\n' $INFO"; else printf '%s\\n' raft_first_index:50 "raft_applied_index:$clock"; fi
         }
     """
 
-    def delay_s(self, info, loading="kv-1", limit=21600):
+    def delay_s(self, info, loading="kv-1", limit=21600, failed="loaded"):
         common, stop = (Path(ROOT, "packaging/helm/raftkv/files", name).read_text() for name in ("common.sh", "stop.sh"))
         script = common + self.PODS + stop.replace("/proc/1/fd/1", os.devnull) + "date"
         limits = {"QUORUM_WAIT_SECONDS": 600, **({"QUORUM_WAIT_MAX_SECONDS": limit} if limit else {})}
-        result = shell("sh", script, RELEASE="kv", POD_NAME="kv-0", REPLICAS=3, INFO=info, LOADING=loading, **limits)
+        result = shell("sh", script, RELEASE="kv", POD_NAME="kv-0", REPLICAS=3, INFO=info, LOADING=loading, FAILED=failed, **limits)
         self.assertEqual(result.stderr, "")
         return int(result.stdout)
 
@@ -86,6 +86,16 @@ class PreStopHook(unittest.TestCase):
 
     def test_it_gives_up_on_a_stalled_pod(self):
         self.assertEqual(self.delay_s("loading_loaded_bytes:5 raft_leader_id:1 raft_last_index:$((clock+50))"), 600)
+
+    def test_following_the_writes_is_no_progress(self):
+        self.assertEqual(self.delay_s("raft_applied_index:$clock", failed="proxy"), 600)
+
+    def test_a_hung_node_does_not_use_up_the_grace_period(self):
+        supervisor = Path(ROOT, "packaging/helm/raftkv/files/run.sh").read_text().partition("\nexec_server &\n")[2]
+        hung = 'sleep() { echo "$1"; }; watch() { kill -TERM $$; false; }; trap "" TERM; env sleep 600 &\n'
+        result = shell("sh", hung + supervisor, QUORUM_WAIT_SECONDS=10)
+        self.assertEqual(result.stdout, "55\n")
+        self.assertNotEqual(result.returncode, 0)
 
     def test_it_ends_within_the_grace_period(self):
         self.assertEqual(self.delay_s("loading_loaded_bytes:$clock", limit=900), 900)

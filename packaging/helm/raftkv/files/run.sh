@@ -187,7 +187,8 @@ read_cluster_file
 
 exec_server &
 server=$!
-trap 'kill -TERM "$server"' TERM INT
+# The pod's grace period is hours long for the sake of stop.sh. A hung node must not use it up.
+trap 'kill -TERM "$server"; { sleep $((QUORUM_WAIT_SECONDS + 45)) && kill -KILL "$server"; } &' TERM INT
 trap 'kill -HUP "$server"' HUP
 { watch && echo "Restarting the container to apply the new values." && kill -TERM "$server"; } &
 

@@ -14,7 +14,8 @@ quorum_needs_this_node() {
 progress() {
   first="$(info_of "$POD_NAME" | sed -n 's/^raft_first_index://p')"
   for pod in $(pods); do
-    if is_ready "$pod" || ! info="$(info_of "$pod")"; then continue; fi
+    # A pod that fails only the proxy check has its data, and just follows the writes.
+    if is_ready "$pod" || probe "$pod" '/readyz?exclude=proxy' || ! info="$(info_of "$pod")"; then continue; fi
     echo "$info" | grep -E '^(loading_loaded_bytes|raft_applied_index):'
     # A follower whose log ends before this one begins is receiving a snapshot, for which INFO has no counter.
     last="$(echo "$info" | sed -n 's/^raft_last_index://p')"

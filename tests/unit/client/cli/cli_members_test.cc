@@ -333,10 +333,12 @@ TEST(CliMembers, RemoveAndPromoteWaitForALoadingNodeUnlessForced) {
 // One fake node plays both the leader (n1) and the member (n6).
 class MemberLoading : public testing::Test {
  protected:
-  // Polls until the member's state is `expected`, because a query may time out on a busy machine.
+  // Polls once. On a busy machine, discards polls that took so long that a query may have timed
+  // out.
   bool extends_deadline(const std::string& info, std::string_view expected) {
-    node_.answer_with([info, findings = findings_](const Args& args) {
-      return args[0] == "INFO" ? bulk("raft_node_id:6\r\n" + info + "\r\n") : findings;
+    const std::string id = active_ ? "raft_node_id:6\r\n" : "";
+    node_.answer_with([id, info, findings = findings_](const Args& args) {
+      return args[0] == "INFO" ? bulk(id + info + "\r\n") : findings;
     });
     MembersView view;
     view.answered_at = node_.address();
@@ -345,18 +347,26 @@ class MemberLoading : public testing::Test {
     MemberView member;
     member.id = 6;
     member.client = client_.to_string();
-    member.lag = 100;
-    const Deadline before = deadline_.at();
+    member.lag = lag_;
+    member.active = active_;
     const Deadline give_up_at = Clock::now() + kPatient.command_timeout;
-    std::string state;
-    while (!state.contains(expected) && Clock::now() < give_up_at)
-      state = poll_loading(view, member, deadline_);
-    EXPECT_THAT(state, HasSubstr(std::string(expected)));
-    return deadline_.at() > before;
+    for (;;) {
+      const ProgressDeadline before = deadline_;
+      const Deadline timeout_at = Clock::now() + kNodeTimeout;
+      const std::string state = poll_loading(view, member, deadline_);
+      if (Clock::now() < timeout_at || Clock::now() >= give_up_at) {
+        EXPECT_THAT(state, HasSubstr(std::string(expected)));
+        EXPECT_EQ(state.empty(), expected.empty());
+        return deadline_.at() > before.at();
+      }
+      deadline_ = before;
+    }
   }
 
   FakeNode node_{[](const Args&) { return ok(); }};
   Address client_ = node_.address();
+  uint64_t lag_ = 100;
+  bool active_ = true;
   Answer findings_ = text("*0");
   ProgressDeadline deadline_{std::chrono::seconds(60)};
 };
@@ -369,6 +379,24 @@ TEST_F(MemberLoading, OnlyProgressExtendsTheDeadline) {
   EXPECT_TRUE(extends_deadline(loaded + "60", "(30%)"));
   EXPECT_TRUE(extends_deadline("raft_applied_index:80", "entry 80 of 100"));
   EXPECT_FALSE(extends_deadline("raft_applied_index:80", "entry 80 of 100"));
+}
+
+TEST_F(MemberLoading, ALearnerThatCannotKeepUpMakesNoProgress) {
+  lag_ = 200;
+  EXPECT_TRUE(extends_deadline("raft_applied_index:100", ""));
+  EXPECT_TRUE(extends_deadline("raft_applied_index:150", ""));
+  lag_ = 300;
+  EXPECT_FALSE(extends_deadline("raft_applied_index:200", ""));
+  EXPECT_FALSE(extends_deadline("raft_first_index:250\r\nraft_snapshots_installed:3", "too slow"));
+}
+
+TEST_F(MemberLoading, AStartingNodeIsAwaitedButAStoppedOneIsNot) {
+  active_ = false;
+  EXPECT_TRUE(extends_deadline("loading:1\r\nloading_loaded_bytes:5", "is loading"));
+  const ClosedPort closed;
+  client_ = closed.address();
+  findings_ = one_finding(6, "silent", "n6 has not responded.");
+  EXPECT_FALSE(extends_deadline("", ""));
 }
 
 TEST_F(MemberLoading, AnExplicitDeadlineNeverMoves) {
