@@ -189,15 +189,19 @@ ClusterChange::Outcome ClusterChange::wait_for_new_voter(uint64_t id, const std:
 ClusterChange::Outcome ClusterChange::wait_for_data(
     const std::function<bool(const MemberView&)>& matters) {
   std::set<uint64_t> loaded;  // not polled again, because their progress would hide another's stall
-  return wait_while([&](const MembersView& view) {
+  std::string loading;
+  const Outcome outcome = wait_while([&](const MembersView& view) {
     for (const MemberView& member : view.members) {
       if (!matters(member) || loaded.contains(member.id)) continue;
-      const std::string loading = poll_loading(view, member, deadline_);
-      if (!loading.empty()) return loading + "; use --force to proceed without waiting";
+      loading = poll_loading(view, member, deadline_);
+      if (!loading.empty()) return loading;
       loaded.insert(member.id);
     }
     return std::string();
   });
+  if (outcome || outcome.error().text != loading) return outcome;
+  return failure(ErrorCode::kErrorReply,
+                 loading + "; run the command again when that node is ready, or use --force");
 }
 
 ClusterChange::Outcome ClusterChange::add(uint64_t id, const std::string& client,

@@ -284,6 +284,7 @@ std::string learners_text(const ClusterStatus& cluster, size_t voters) {
     ++learners;
     if (!member.answers) continue;
     ++answering;
+    if (member.report && member.report->loading) continue;
     if (member.behind && (best == nullptr || *member.behind < *best->behind)) best = &member;
   }
   if (learners == 0) return " are reachable";

@@ -61,6 +61,13 @@ std::vector<ReadyCheck> ready_checks(const Host& host, const ProcessStatus& proc
       {"proxy", !process.proxy_error, "the node cannot connect to the leader to proxy clients"},
       {"running", !process.stopping, "the node is shutting down"},
   };
+  // An orchestrator would count this node towards the quorum, and stop a voter.
+  const auto awaits_promotion = [&host](const Member& member) {
+    return member.id == host.cluster.self_id() && member.role == MemberRole::kLearner &&
+           member.promote;
+  };
+  if (std::ranges::any_of(host.cluster.members(), awaits_promotion))
+    checks.push_back({"promoted", false, "the node has not been promoted to a voter yet"});
   if (const ShardPhase phase = host.dataset.shard().phase; phase != ShardPhase::kSingle) {
     checks.push_back({"shard", phase == ShardPhase::kServing,
                       phase == ShardPhase::kLeft

@@ -31,16 +31,24 @@ std::string lag_text(const ClusterStatus& status, const NodeStatus& node) {
   return lag ? std::to_string(*lag) : "-";
 }
 
+bool reports_loading(const NodeStatus& node) {
+  return node.info.text("loading") == "1";
+}
+
 std::string_view node_state_name(const ClusterStatus& status, const NodeStatus& node) {
   if (node.refused) return node.error.starts_with("LOADING") ? "loading" : "error";
   if (!node.up()) return "unreachable";
   const std::string_view membership = node.member_state;
   if (membership == "removed" || membership == "waiting") return membership;
-  return status.is_cut_off(node) ? "cut off" : "up";
+  return status.is_cut_off(node) ? "cut off" : reports_loading(node) ? "loading" : "up";
 }
 
 std::string state_text(const ClusterStatus& status, const NodeStatus& node) {
   const std::string_view state = node_state_name(status, node);
+  if (const uint64_t total = node.info.number("loading_total_bytes").value_or(0);
+      state == "loading" && total != 0)
+    return fmt::format("loading ({}%)",
+                       100 * node.info.number("loading_loaded_bytes").value_or(0) / total);
   return node.up() ? std::string(state) : fmt::format("{} ({})", state, node.error);
 }
 
@@ -61,6 +69,8 @@ std::string summary(const ClusterStatus& status) {
                                   ? plural(status.up, "member")
                                   : fmt::format("{} of {} members", status.up, status.members);
   std::string text = fmt::format("leader: {}, {} up", leader_name(status.leader_id), members);
+  const auto loading = std::ranges::count_if(status.nodes, reports_loading);
+  if (loading != 0) text += fmt::format(", {} still loading", loading);
   if (status.healthy()) return text + "\n" + unfinished_work(status);
   for (const NodeStatus& node : status.nodes) {
     const KnownError* known_error = node.refused ? node.known_error : nullptr;
@@ -79,6 +89,8 @@ std::string summary(const ClusterStatus& status) {
            ": no node is reachable at these addresses; check --nodes and make sure the nodes are "
            "running\n";
   }
+  if (loading != 0 && status.up > status.members / 2)
+    return text + ": wait for loading to finish\n";
   text += status.up > status.members / 2 ? ": an election may be in progress; try again"
                                          : fmt::format(
                                                ": the cluster needs at least {} to accept writes; "

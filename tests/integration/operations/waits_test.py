@@ -36,6 +36,8 @@ class Replacement(unittest.TestCase):
                     until(lambda: ",lag=0," in old.raft()["raft_peer0"], 20, "it has the whole log")
                     self.assertNotEqual(cluster.run_cli(*replace, "--deadline=1").returncode, 0)
                     self.assertEqual(members(cluster, old), {1: "voter", 2: "learner"})
+                    until(lambda: "1 still loading" in cluster.run_cli("status").stdout, 20, "the status shows the load")
+                    self.assertNotIn("has caught up", doctor(old).stdout)
                 finally:
                     end_tracer(new)
                 self.assertEqual(command.wait(patience(60)), 0, command.stderr.read())

@@ -51,6 +51,10 @@ TEST_F(RoutesTest, ANodeIsReadyUnlessACheckFails) {
   host.loading_field = true;
   not_ready_for("[-] loaded");
   host.loading_field = false;
+  host.members_field[0].role = MemberRole::kLearner;
+  EXPECT_EQ(get("/readyz").status, 200) << "a read replica";
+  host.members_field[0].promote = true;
+  not_ready_for("[-] promoted");
   host.lead(0);
   not_ready_for("[-] leader");
   host.membership_field.self = MembershipState::kRemoved;
