@@ -292,8 +292,8 @@ bool SimCluster::enter_phase(SimNode& follower, SlowPhase phase) {
 SimCluster::Succession SimCluster::draw_succession(SlowPhase phase) {
   using enum Succession;
   const auto how = static_cast<Succession>(world_.random().below(static_cast<uint64_t>(kCount)));
-  // Without a dataset, the node with the longest log cannot lead, and no other node can be elected.
-  if (how == kCrashWithUnequalLogs && phase != SlowPhase::kReplay) return kCrash;
+  // A node gets no entries before it has installed the snapshot.
+  if (how == kCrashWithUnequalLogs && phase == SlowPhase::kInstall) return kCrash;
   const size_t voters = members_.membership.voters.size();
   const bool may_shrink = profile_.changes > 0 && voters > 3 && running_voters().size() == voters;
   return how == kRemoval && !may_shrink ? kCrash : how;

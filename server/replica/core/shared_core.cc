@@ -24,7 +24,7 @@ raft::Options core_options(const ReplicaOptions& options, raft::Fitness fitness)
 
 }  // namespace
 
-// A leader must serve clients, so a node can't be elected before its snapshot is loaded.
+// The initial fitness lasts until the first turn; see DatasetLifecycle::fitness().
 SharedCore::SharedCore(const ReplicaOptions& options, const raft::RecoveredState& recovered,
                        const raft::LogReader& reader, ReplicaPorts& ports)
     : options_(options),

@@ -47,7 +47,10 @@ void DatasetLifecycle::set_behind(bool behind) {
 
 raft::Fitness DatasetLifecycle::fitness() const {
   using enum raft::Fitness;
-  if (awaits_snapshot() || diverged_) return kUnfit;
+  // A node that has followed a leader may be the only one with that leader's last entries. It must
+  // be electable even without its data, so that it can pass them on to a ready node.
+  const bool has_known_leader = consensus_.status().leader_changes != 0;
+  if (diverged_ || (awaits_snapshot() && !has_known_leader)) return kUnfit;
   // The recovery from a poison command may have to transfer leadership to a node that waits.
   if (waits_to_skip()) return kFit;
   return loading() || behind_ ? kImpaired : kFit;

@@ -34,7 +34,7 @@ void Leadership::transfer_if_disk_full() {
   if (transfer(0)) transfer_.begin_draining(consensus_, consensus_.monotonic_us());
 }
 
-// A replaying node is elected if it has the longest log, or if no other node was ready in time.
+// A loading node is elected if it has the longest log, or if no other node was ready in time.
 // Even a declined transfer ends lease reads for the term, so the target must be likely to accept.
 void Leadership::transfer_to_ready_voter() {
   const raft::MonotonicUs now = consensus_.monotonic_us();

@@ -215,6 +215,7 @@ TEST_F(PoisonRecoveryOfThree, ANodeThatWaitsBeforeALaterEntryOffersItsData) {
   node.restart();
   node.become_leader();
   ASSERT_TRUE(node.replica().dataset().waits_to_skip());
+  EXPECT_EQ(node.replica().dataset().fitness(), raft::Fitness::kFit) << "it must accept a transfer";
   for (int i = 0; i < 2; ++i) {
     hear(2, Kind::kWaits);
     node.settle();
