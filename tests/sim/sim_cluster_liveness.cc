@@ -272,18 +272,17 @@ bool SimCluster::check_slow_phase() {
 
 bool SimCluster::enter_phase(SimNode& follower, SlowPhase phase) {
   Random& random = world_.random();
+  follower.crash();
+  follower.start();
   const bool needs_snapshot =
-      phase == SlowPhase::kInstall || phase == SlowPhase::kFree ||
-      (phase == SlowPhase::kLoad && follower.raft_status().snapshot_index == 0);
-  if (!needs_snapshot) {
-    follower.crash();
-  } else if (!leave_behind(follower)) {
-    return false;
+      phase == SlowPhase::kReplay ? random.chance(0.5) : !follower.is_in(phase);
+  if (needs_snapshot) {
+    if (!leave_behind(follower)) return false;
+    follower.start();
   }
   // A long load leaves a long replay.
-  if (random.chance(0.5)) follower.stall(SlowPhase::kLoad, random.below(6'000'000));
+  follower.stall(SlowPhase::kLoad, random.below(6'000'000));
   follower.stall(phase, kEndlessUs);
-  follower.start();
   return await_service("service did not continue while a follower started") &&
          run_until([&] { return follower.is_in(phase) && leader() != nullptr; },
                    "a slow phase did not begin");

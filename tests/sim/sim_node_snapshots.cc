@@ -65,12 +65,14 @@ bool SimNode::is_in(SlowPhase phase) const {
   if (phase == SlowPhase::kInstall) return install_ != nullptr;
   if (frees_data_) return phase == SlowPhase::kFree;
   if (replica_->dataset().awaits_snapshot()) return phase == SlowPhase::kLoad;
-  // The margin covers the pause between the last applied entry and the next one.
-  const uint64_t overdue_us = static_cast<uint64_t>(replica_->state().log_time_ms()) * 1000 +
-                              profile_.options.replay_lag_us_max + 1'000'000;
-  const bool has_backlog =
-      applied_index() < raft_status().commit && replica_->consensus().last_time_us() > overdue_us;
-  return phase == SlowPhase::kReplay && (loading() || has_backlog);
+  if (phase != SlowPhase::kReplay) return false;
+  if (loading()) return true;
+  const raft::Index next = applied_index() + 1;
+  if (next > std::min(raft_status().commit, raft_status().durable)) return false;
+  std::vector<raft::Entry> entries;
+  disk_.read(next, next, SIZE_MAX, entries);
+  return replica_->consensus().last_time_us() >
+         entries.front().time_us + profile_.options.replay_lag_us_max;
 }
 
 // --- the start ---------------------------------------------------------------------------------

@@ -169,6 +169,24 @@ class Loading(InFolder):
         self.rule.unlink()
         self.assertEqual(node.wait(patience(30)), 0)
 
+    def test_a_loading_follower_passes_on_the_entries_that_only_it_has(self):
+        with Cluster(3) as cluster:
+            leader, (loading, ready) = cluster.wait_leader(), cluster.followers()
+            self.fill(leader.port)
+            cluster.wait_caught_up(loading)
+            self.assertEqual(loading.call("SAVE"), "OK")
+            loading.kill()
+            self.block(Path(loading.data_dir, "snapshots").resolve())
+            loading.start()
+            until(lambda: loading.raft_if_up().get("raft_leader_id", "0") != "0", 30, "the loading node follows the leader")
+            ready.kill()
+            self.assertEqual(leader.call("SET", "last", "write"), "OK")
+            leader.kill()
+            ready.start()
+            until(lambda: ready.answers() and ready.call("GET", "last") == b"write", 60, "the ready node serves the last write")
+            self.assertEqual(loading.call("PING"), LOADING)
+            self.rule.unlink()
+
     def test_a_follower_answers_while_it_discards_an_outdated_load(self):
         with Cluster(3, ["--log_tail_bytes=0", "--log_tail_entries=0", "--snapshot_log_bytes=1MiB"]) as cluster:
             leader, follower = cluster.wait_leader(), cluster.followers()[0]
