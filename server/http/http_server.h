@@ -64,6 +64,7 @@ class HttpServer {
   // milliseconds. True: some requests are left for the next turn.
   bool answer(const Answer& answer);
 
+  bool has_connections() const { return !connections_.empty() || tls_.handshakes != 0; }
   uint16_t port() const { return listener_.port(); }
   const ListeningSocket& socket() const { return listener_; }
 

@@ -17,6 +17,7 @@
 #include "server/net/loopback_name.h"
 #include "server/net/on_pool.h"
 #include "server/net/sockets.h"
+#include "server/process/log_output.h"
 #include "server/process/loop/system_clocks.h"
 #include "server/process/restart_process.h"
 #include "server/process/startup/loading_responder.h"
@@ -118,6 +119,19 @@ std::jthread Server::respond_while_loading() {
   const bool has_log = may_exist(config_.data_dir + "/log");
   if (has_log) meter.report("opening the data directory", 0, 0);
   const ListeningSocket& http = status_.socket();
+  const auto on_tick = [this, &meter] {
+    service_manager_.extend_timeout(meter.steps());
+    service_manager_.show("This node is loading its data.");
+  };
+  // These phases are crash-safe. But a clean stop promises that Redis's files are current, and
+  // after an earlier crash they are not.
+  const auto on_stop_signal = [must_save = has_log && config_.redis.keeps_files] {
+    LOG(INFO) << "received a stop signal during startup; "
+              << (must_save ? "loading continues, so that Redis's files can be saved" : "exiting");
+    if (must_save) return;
+    flush_log_output();
+    _exit(0);
+  };
   return start_loading_responder(
       {.ports = client_ports_.share_ports(),
        .http = http.is_open() ? std::optional(http.share()) : std::nullopt,
@@ -126,7 +140,8 @@ std::jthread Server::respond_while_loading() {
        .protected_mode = config_.clients.protected_mode,
        .certificate_names_user = config_.clients.certificate_names_user,
        .begin_us = started_us_ + loading_reply_delay_us(),
-       .on_tick = [this, &meter] { service_manager_.extend_timeout(meter.steps()); }},
+       .on_tick = on_tick,
+       .on_stop_signal = on_stop_signal},
       meter);
 }
 
@@ -190,6 +205,7 @@ Result<> Server::start_peers() {
 
 Result<> Server::start_replica() {
   const auto recovered = RAFTKV_TRY(storage_.recover());
+  uv_update_time(peer_loop_.get());  // or the first connections would time out after a long start
   RAFTKV_TRY(peers_.restore());
   replica_ = storage_.create_replica(recovered, stats_, replica_environment_);
   services_.tracking().set_keys_max(config_.clients.tracked_keys_max);
@@ -290,7 +306,7 @@ void Server::tick() {
   if (status_.monitor().caught_up()) {
     watch_.on_shards(cluster);
     declared_settings_.report_differences();
-    client_ports_.announce_ready();
+    if (!shutdown_.requested()) client_ports_.announce_ready();
   }
   review_leadership(cluster, now_us);
   status_.tick(host_);

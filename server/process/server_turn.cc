@@ -48,9 +48,10 @@ TurnLoop::NextTurn Server::run_turn() {
 }
 
 void Server::announce_readiness() {
+  if (shutdown_.requested()) return;
   const bool serves = replica_->executor().is_ready_leader();
   if (serves) client_ports_.announce_ready();
-  if (service_manager_.is_ready() || shutdown_.requested()) return;
+  if (service_manager_.is_ready()) return;
   // `systemctl start` must not wait for other nodes, which may be started next, nor for an
   // operator.
   const bool needs_help = !replica_->consensus().is_sole_voter() ||

@@ -9,6 +9,7 @@
 #include <algorithm>
 #include <array>
 #include <filesystem>
+#include <fstream>
 #include <utility>
 
 #include "base/check.h"
@@ -72,6 +73,14 @@ class MeteredSource final : public storage::ByteSource {
   const std::string phase_;
   const uint64_t total_ = source_.remaining().value_or(0);
 };
+
+bool has_checksum_before(const std::string& path, uint64_t end) {
+  std::array<char, 8> checksum{};
+  std::ifstream file(path, std::ios::binary);
+  file.seekg(static_cast<std::streamoff>(end - checksum.size()));
+  file.read(checksum.data(), checksum.size());
+  return std::ranges::any_of(checksum, [](char byte) { return byte != 0; });
+}
 
 struct DumpPass {
   std::string_view error_prefix = "--import_rdb=";  // precedes the file's name
@@ -243,7 +252,10 @@ Result<> Dump::limit_memory() {
 
 Result<std::string> check_dump(const ImportRdbOptions& options) {
   Dump dump{data::Databases(0, options.databases)};
-  RAFTKV_TRY(DumpReader(options, false, dump).read({.skips_containers = true}));
+  const uint64_t end =
+      RAFTKV_TRY(DumpReader(options, false, dump).read({.skips_containers = true}));
+  // Without a checksum, only decoding the containers can reveal damage within them.
+  if (!has_checksum_before(options.file, end)) RAFTKV_TRY(check_dump_values(options));
   RAFTKV_TRY(check_shard_of(dump, options));
   return dump.digest;
 }

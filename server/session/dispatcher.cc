@@ -117,9 +117,14 @@ Execution Dispatcher::pass_to_replica_link(Args args) {
   return Execution::kDone;
 }
 
-// A client of the standalone port must be connected to the leader.
+// A client of the standalone port must be connected to the leader, or to a starting node that knows
+// of no other leader (StandalonePort::Leader::provisional).
 bool Dispatcher::must_disconnect() const {
-  return context_.client.standalone && !context_.replica.is_leader();
+  Replica& replica = context_.replica;
+  if (!context_.client.standalone || replica.is_leader()) return false;
+  const Consensus& consensus = replica.consensus();
+  if (consensus.leader() != 0 && consensus.leader() != consensus.id()) return true;
+  return !replica.dataset().loading() && !consensus.is_sole_voter();
 }
 
 // Delays a command that could reveal the absence of a subscriber that may still resume. Returns

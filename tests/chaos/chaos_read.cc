@@ -1,5 +1,5 @@
 // Is preloaded into a server under test, and blocks chosen reads. The file that CHAOS_READ_FILE
-// names has a part of a path and an offset. Reads of matching files at or beyond that offset wait
+// names has a part of a path and an offset. Reads of matching files that include that offset wait
 // until this rule is changed or deleted.
 #include <dlfcn.h>
 #include <unistd.h>
@@ -11,14 +11,14 @@
 
 namespace {
 
-bool is_blocked(int fd, off64_t offset) {
+bool is_blocked(int fd, off64_t offset, size_t size) {
   if (offset < 0) return false;  // not a regular file
   std::FILE* const rule = std::fopen(std::getenv("CHAOS_READ_FILE"), "re");
   if (rule == nullptr) return false;
   std::array<char, 256> part{};
   long long first = 0;
-  const bool in_range =
-      std::fscanf(rule, "%255s %lld", part.data(), &first) == 2 && offset >= first;
+  const bool in_range = std::fscanf(rule, "%255s %lld", part.data(), &first) == 2 &&
+                        offset <= first && first - offset < static_cast<long long>(size);
   std::fclose(rule);
   std::array<char, 32> link{};
   std::snprintf(link.data(), link.size(), "/proc/self/fd/%d", fd);
@@ -27,8 +27,8 @@ bool is_blocked(int fd, off64_t offset) {
          std::strstr(path.data(), part.data()) != nullptr;
 }
 
-void wait_until_allowed(int fd, off64_t offset) {
-  while (is_blocked(fd, offset)) usleep(10'000);
+void wait_until_allowed(int fd, off64_t offset, size_t size) {
+  while (is_blocked(fd, offset, size)) usleep(10'000);
 }
 
 }  // namespace
@@ -39,12 +39,12 @@ ssize_t blocking_pread(int fd, void* to, size_t size, off64_t offset) __asm__("p
 
 ssize_t blocking_read(int fd, void* to, size_t size) {
   static const auto next = reinterpret_cast<decltype(&blocking_read)>(dlsym(RTLD_NEXT, "read"));
-  wait_until_allowed(fd, lseek64(fd, 0, SEEK_CUR));
+  wait_until_allowed(fd, lseek64(fd, 0, SEEK_CUR), size);
   return next(fd, to, size);
 }
 
 ssize_t blocking_pread(int fd, void* to, size_t size, off64_t offset) {
   static const auto next = reinterpret_cast<decltype(&blocking_pread)>(dlsym(RTLD_NEXT, "pread64"));
-  wait_until_allowed(fd, offset);
+  wait_until_allowed(fd, offset, size);
   return next(fd, to, size, offset);
 }

@@ -6,13 +6,11 @@
 
 #include <algorithm>
 #include <array>
-#include <chrono>
-#include <condition_variable>
+#include <csignal>
 #include <cstdlib>
 #include <deque>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <utility>
 
@@ -98,24 +96,28 @@ class LoadingConnection final : private ByteStream::Owner {
 
 class LoadingResponder {
  public:
-  static constexpr uint64_t kPollMs = 10;
-
   LoadingResponder(LoadingResponderOptions& options, const LoadMeter& meter)
-      : options_(options), commands_(options.accounts, options.protected_mode, meter) {}
+      : options_(options),
+        meter_(meter),
+        commands_(options.accounts, options.protected_mode, meter) {}
 
   void run(const std::stop_token& stop) {
-    open();
+    start_loop();
+    while (!stop.stop_requested() && !is_due()) poll();
+    if (!stop.stop_requested()) open_ports();
     for (uint64_t tick_ms = 0; !stop.stop_requested(); poll()) {
+      if (std::exchange(signalled_, false)) options_.on_stop_signal();
       if (uv_now(&loop_) < tick_ms) continue;
       tick_ms = uv_now(&loop_) + kTickIntervalMs;
       options_.on_tick();
     }
     const uint64_t end_ms = uv_now(&loop_) + kGraceMs;
-    while (has_new_connections() && uv_now(&loop_) < end_ms) poll();
+    while ((has_new_connections() || http_.has_connections()) && uv_now(&loop_) < end_ms) poll();
     close();
   }
 
  private:
+  static constexpr uint64_t kPollMs = 10;
   static constexpr uint64_t kTickIntervalMs = 500;
   // A probe that connects just before the end gets this long to complete its request.
   static constexpr uint64_t kGraceMs = 200;
@@ -132,10 +134,21 @@ class LoadingResponder {
     return {.status = 503, .body = "not ready: the node is loading its data\n"};
   }
 
-  void open() {
+  bool is_due() const { return monotonic_clock_us() >= options_.begin_us && meter_.steps() != 0; }
+
+  void start_loop() {
     RAFTKV_CHECK(uv_loop_init(&loop_) == 0, "could not initialize an event loop");
     uv_timer_init(&loop_, &timer_);
     uv_timer_start(&timer_, [](uv_timer_t*) {}, kPollMs, kPollMs);
+    for (auto& [number, handle] : signals_) {
+      uv_signal_init(&loop_, &handle);
+      handle.data = &signalled_;
+      uv_signal_start(
+          &handle, [](uv_signal_t* each, int) { *static_cast<bool*>(each->data) = true; }, number);
+    }
+  }
+
+  void open_ports() {
     options_.tls.handshakes_max = [this] { return kConnectionsMax - open_.size(); };
     for (LoadingPort& port : options_.ports) {
       port.request.tls = &options_.tls;
@@ -189,14 +202,19 @@ class LoadingResponder {
     for (const auto& [connection, accepted] : connections_) connection->close();
     http_.stop([] {});
     uv_close(reinterpret_cast<uv_handle_t*>(&timer_), nullptr);
+    for (auto& [number, handle] : signals_)
+      uv_close(reinterpret_cast<uv_handle_t*>(&handle), nullptr);
     uv_run(&loop_, UV_RUN_DEFAULT);
     uv_loop_close(&loop_);
   }
 
   LoadingResponderOptions& options_;
+  const LoadMeter& meter_;
   LoadingCommands commands_;
   uv_loop_t loop_{};
   uv_timer_t timer_{};  // limits the wait in poll()
+  std::map<int, uv_signal_t> signals_{{SIGTERM, {}}, {SIGINT, {}}};
+  bool signalled_ = false;
   HttpServer http_{&loop_};
   std::deque<ListeningSocket> listeners_;
   std::map<LoadingConnection*, Accepted> connections_;  // including those that are closing
@@ -216,16 +234,6 @@ uint64_t loading_reply_delay_us() {
 std::jthread start_loading_responder(LoadingResponderOptions options, const LoadMeter& meter) {
   return std::jthread([options = std::move(options), &meter](const std::stop_token& stop) mutable {
     pthread_setname_np(pthread_self(), "loading");
-    std::mutex mutex;
-    std::condition_variable_any pause;
-    std::unique_lock lock(mutex);
-    const auto is_due = [&] {
-      return monotonic_clock_us() >= options.begin_us && meter.steps() != 0;
-    };
-    constexpr std::chrono::milliseconds kInterval(LoadingResponder::kPollMs);
-    while (!pause.wait_for(lock, stop, kInterval, is_due)) {
-      if (stop.stop_requested()) return;
-    }
     LoadingResponder(options, meter).run(stop);
   });
 }

@@ -33,8 +33,9 @@ struct LoadingResponderOptions {
   acl::Accounts accounts;
   bool protected_mode;
   bool certificate_names_user;
-  uint64_t begin_us;              // on the monotonic clock
-  std::function<void()> on_tick;  // called twice a second, in the responder's thread
+  uint64_t begin_us;                     // on the monotonic clock
+  std::function<void()> on_tick;         // called twice a second, in the responder's thread
+  std::function<void()> on_stop_signal;  // in that thread; the main loop gets the signal, too
 };
 
 // The responder is passive until `begin_us`, and until `meter` shows that there is data to load.

@@ -284,6 +284,7 @@ Result<> RedisAdoption::load(bool only_checks) {
   // A check must leave the memory to the Redis that is still running.
   if (only_checks) loaded_->kept_bytes_max = usable_memory() / 16;
   options_.file = subject();
+  LOG_IF(INFO, !only_checks) << "reading " << options_.file;
   if (!decision_.concerns_aof) {
     RAFTKV_TRY(read_redis_rdb(options_, /*is_preamble=*/false, *loaded_));
     return check_shard_of(*loaded_, options_);
@@ -551,6 +552,9 @@ Result<RedisFiles> open_redis_files(const Config& config) {
 
 Result<> adopt_redis_data(const Config& config, const ImportRdbOptions& options) {
   RedisFiles files = RAFTKV_TRY(open_redis_files(config));
+  // The fingerprint of a file without a checksum covers the whole file.
+  if (may_exist(files.paths().dump) || may_exist(files.aof_path()))
+    options.meter->report("examining Redis's files", 0, 0);
   RedisAdoption adoption(config, options, std::move(files));
   RAFTKV_TRY(adoption.plan(/*only_checks=*/false));
   return adoption.carry_out();

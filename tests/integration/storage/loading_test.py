@@ -22,6 +22,12 @@ LOADING = "LOADING Redis is loading the dataset in memory"
 KEYS = 4000
 MIDWAY = 2_000_000  # an offset within any file that has these keys
 FILL = [("SET", f"key:{i}", os.urandom(1000)) for i in range(KEYS)]
+EXPIRY_MS = 4_000_000_000_000
+CONTAINERS = [
+    *((command, command, *range(2000)) for command in ("HSET", "RPUSH", "SADD", "ZADD")),
+    ("XADD", "stream", "1-1", "field", "value"),
+    ("PEXPIREAT", "stream", EXPIRY_MS),
+]
 
 
 def persistence(**where):
@@ -47,9 +53,9 @@ class Loading(InFolder):
             for first in range(0, KEYS, 200):
                 self.assertEqual(set(client.pipeline(FILL[first : first + 200])), {"OK"})
 
-    def leave_dump(self):
+    def leave_dump(self, *more):
         with self.redis("--save", "3600 1") as redis:
-            redis.pipeline(FILL)
+            redis.pipeline([*FILL, *more])
 
     def start_under_systemd(self, *words):
         self.systemd = self.enterContext(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
@@ -86,26 +92,45 @@ class Loading(InFolder):
         self.hear("READY")
         self.assertEqual([call("PING"), call("DBSIZE"), call("GET", "key:0")], ["PONG", KEYS, FILL[0][2]])
 
-    def test_an_import_of_a_dump_does_not_read_its_own_snapshot(self):
-        self.leave_dump()
-        self.block("dump.rdb")
-        node = self.start_and_check_loading()
+    def check_import(self, file, *words):
+        def contents():
+            with Connection((HOST, 6379), patience(30)) as client:
+                keys = sorted(client.call("KEYS", "*"))
+                self.assertEqual(len(keys), KEYS + 5)
+                return client.pipeline([(*words, key) for key in keys for words in (["DUMP"], ["PEXPIRETIME"], ["OBJECT", "ENCODING"])])
+
+        self.block(file)
+        node = self.start_and_check_loading(*words)
         self.wait_until_midway()
-        self.block("/snapshots/")
+        self.block("/snapshots/")  # the node must not need to read its own snapshot
         self.hear("READY")
-        imported = call("DEBUG", "DIGEST"), call("SCAN", 0, "COUNT", 2 * KEYS)
+        imported = contents()
+        self.assertIn(EXPIRY_MS, imported)
         node.kill()
         node.wait()
         self.rule.unlink()
-        self.start()
-        self.assertEqual((call("DEBUG", "DIGEST"), sorted(call("KEYS", "*"))), (imported[0], sorted(imported[1][1])))
+        self.start(*words)
+        self.assertTrue(contents() == imported, "the snapshot differs from the imported data")
+
+    def test_an_import_of_a_dump(self):
+        self.leave_dump(*CONTAINERS)
+        self.check_import("dump.rdb")
 
     def test_an_import_of_an_append_only_file(self):
-        (self.home / "appendonly.aof").write_bytes(b"".join(encode(*command) for command in FILL))
-        self.block("appendonly.aof")
-        self.start_and_check_loading("--appendonly", "yes")
-        self.wait_until_midway()
-        self.finish()
+        (self.home / "appendonly.aof").write_bytes(b"".join(encode(*command) for command in FILL + CONTAINERS))
+        self.check_import("appendonly.aof", "--appendonly", "yes")
+
+    def test_a_signal_ends_the_first_import_while_a_dump_without_a_checksum_is_examined(self):
+        self.leave_dump()
+        dump = self.home / "dump.rdb"
+        dump.write_bytes(dump.read_bytes()[:-8] + bytes(8))
+        self.block("dump.rdb")
+        node = self.start_and_check_loading()
+        node.terminate()
+        self.assertEqual(node.wait(patience(30)), 0)
+        self.rule.unlink()
+        self.start()
+        self.assertEqual(call("DBSIZE"), KEYS)
 
     def test_the_check_of_the_log(self):
         with self.running("--save", ""):
@@ -136,7 +161,7 @@ class Loading(InFolder):
         pair = authority.issue("node")
         self.leave_dump()
         self.block("dump.rdb")
-        ports = "--port 6379 --sentinel_listen=127.0.0.1:26379 --import_rdb=dump.rdb --requirepass sesame".split()
+        ports = "--standalone_listen=127.0.0.1:6379 --sentinel_listen=127.0.0.1:26379 --import_rdb=dump.rdb --requirepass sesame".split()
         self.start_under_systemd(*ports, *authority.server_flags(pair))
         self.hear("EXTEND_TIMEOUT_USEC")
         for port in 6379, 26379:
@@ -198,7 +223,7 @@ class Loading(InFolder):
             for _ in range(3):  # more than the leader retains for a follower
                 self.fill(leader.port)
             self.assertEqual(leader.call("SAVE"), "OK")
-            until(lambda: int(leader.raft()["raft_first_index"]) > last + 1, 30, "the log is compacted")
+            until(lambda: not 0 < int(leader.raft()["raft_first_index"]) <= last + 1, 30, "the log is compacted")
             newest = max(Path(follower.data_dir, "snapshots").resolve().glob("*.rdb"), key=os.path.getmtime)
             self.rule.write_text(f"{newest} {MIDWAY}")
             earlier = len(follower.log_text())
@@ -207,6 +232,18 @@ class Loading(InFolder):
             self.assertEqual(follower.call("PING"), LOADING)
             self.rule.unlink()
             cluster.wait_caught_up(follower)
+
+    def test_a_loading_member_without_a_leader_answers_on_its_standalone_port(self):
+        with Cluster(2, single=True) as cluster:
+            node = cluster.wait_leader()
+            self.fill(node.port)
+            self.assertEqual(node.call("SAVE"), "OK")
+            for each in cluster.nodes:
+                each.kill()
+            self.block("/snapshots/")
+            node.start()
+            until(lambda: "loading the snapshot: " in node.log_text(), 30, "the node is loading")
+            self.assertEqual(call("GET", "key:0", port=node.single_port), LOADING)
 
     @pytest.mark.timing
     def test_every_probe_is_answered_within_a_second_until_the_replay_has_ended(self):

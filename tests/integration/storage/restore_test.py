@@ -90,6 +90,14 @@ class Restore(unittest.TestCase):
         for file in files:
             with self.subTest(file.name), Unstarted(2, [f"--import_rdb={file}"]) as cluster:
                 node = cluster.nodes[0].start()
-                node.expected_to_end = "unsupported" in file.name
+                node.expected_to_end = file.match("redis-8.*-unsupported.rdb")  # vector sets
                 verdict = "--skip_unsupported" if node.expected_to_end else hashlib.sha256(file.read_bytes()).hexdigest()
                 until(lambda node=node, verdict=verdict: verdict in node.log_text(), 20, verdict)
+
+    def test_a_founder_refuses_a_damaged_container_in_a_file_without_a_checksum(self):
+        Path(self.dump).write_bytes(b"REDIS0010\xfe\x00\x10\x04hash\x07damaged\xff" + bytes(8))
+        with Unstarted(2, [f"--import_rdb={self.dump}"]) as cluster:
+            node = cluster.nodes[0].start()
+            node.expected_to_end = True
+            self.assertEqual(node.process.wait(patience(20)), 1)
+            self.assertIn("key 'hash'", node.log_text())
