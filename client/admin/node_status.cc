@@ -17,7 +17,7 @@ namespace {
 using Question = std::vector<std::string>;
 
 const std::vector<Question> kStatusQueries = {
-    {"INFO", "server", "memory", "persistence", "stats", "keyspace", "raft", "persistence"},
+    {"INFO", "server", "memory", "persistence", "stats", "keyspace", "raft"},
     {"RAFT.MEMBERS", "LIST"},
     {"RAFT.FINDINGS"}};
 

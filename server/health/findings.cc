@@ -193,6 +193,12 @@ std::optional<Finding> diagnose_stalled_writes(const ClusterStatus& cluster) {
                    "Send CLIENT UNPAUSE to resume writes."};
   }
   if (leader->report->write_wait_us < kWriteWaitUs) return std::nullopt;
+  if (leader->report->loading) {
+    return Finding{Severity::kError, Rule::kWrites, 0,
+                   fmt::format("Writes are stalled: the leader, {}, has not loaded its data yet.",
+                               node_name(cluster.leader)),
+                   "Its log shows the progress. Another voter takes over as soon as it is ready."};
+  }
   std::vector<uint64_t> behind;
   for (const MemberStatus& member : cluster.members) {
     if (member.answers && member.behind.value_or(0) != 0) behind.push_back(member.id);

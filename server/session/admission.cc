@@ -204,6 +204,8 @@ void Admission::check_slot(uint16_t slot, bool may_be_retry, Verdict& verdict) c
   const bool importing = shard.record().importing.contains(slot);
   if (!replica_.is_leader() && (importing || !shard.down_error().empty())) {
     redirect_to_leader(slot, verdict);
+  } else if (replica_.is_leader() && replica_.dataset().is_rebuilding()) {
+    verdict.error = kLoadingError;
   } else if (importing && expects_handoff()) {
     verdict.awaits_handoff = true;
   } else if (!may_be_retry) {

@@ -39,8 +39,7 @@ Result<> adopt_in(const std::string& directory) {
   RAFTKV_TRY(storage::finish_setting_aside(config.data_dir));
   return adopt_redis_data(
       config,
-      {.file = "", .data_dir = config.data_dir, .node_id = 1, .flags = {config.members, ""}},
-      [] {});
+      {.file = "", .data_dir = config.data_dir, .node_id = 1, .flags = {config.members, ""}});
 }
 
 Result<> save_in(const std::string& directory) {

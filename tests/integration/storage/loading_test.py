@@ -15,6 +15,8 @@ from tests.chaos.chaos_cluster import PROGRAMS
 from tests.harness.certificates import Authority
 from tests.harness.cluster import HOST, SANITIZED, Cluster, patience, until
 from tests.harness.in_folder import READY, InFolder, call
+from tests.harness.recover import run_recover
+from tests.harness.shards import ShardedCluster
 from tests.harness.wire import Connection, encode
 from tests.integration.operations.health_test import healthy
 
@@ -212,6 +214,24 @@ class Loading(InFolder):
             self.assertEqual(loading.call("PING"), LOADING)
             self.rule.unlink()
 
+    def test_a_loading_leader_does_not_claim_that_its_shard_has_never_joined(self):
+        with ShardedCluster(2, nodes=2) as sharded:
+            cluster, key = sharded.shards[2], sharded.key_of(2)
+            leader, (follower,) = cluster.wait_leader(), cluster.followers()
+            self.assertEqual(leader.call("SET", key, os.urandom(2 * MIDWAY)), "OK")
+            cluster.wait_caught_up(follower)
+            self.assertEqual([node.call("SAVE") for node in cluster.nodes], ["OK"] * 2)
+            follower.kill()
+            self.block("/snapshots/")
+            follower.start()
+            until(lambda: follower.raft_if_up().get("raft_leader_id", "0") != "0", 30, "the loading node follows the leader")
+            self.assertEqual(leader.call("DEL", key), 1)
+            leader.kill()
+            leader.start()
+            until(lambda: "has not loaded its data yet" in str(follower.call("RAFT.FINDINGS")), 60, "the loading node leads")
+            self.assertEqual(follower.call("GET", key), LOADING)
+            self.rule.unlink()
+
     def test_a_follower_answers_while_it_discards_an_outdated_load(self):
         with Cluster(3, ["--log_tail_bytes=0", "--log_tail_entries=0", "--snapshot_log_bytes=1MiB"]) as cluster:
             leader, follower = cluster.wait_leader(), cluster.followers()[0]
@@ -244,6 +264,19 @@ class Loading(InFolder):
             node.start()
             until(lambda: "loading the snapshot: " in node.log_text(), 30, "the node is loading")
             self.assertEqual(call("GET", "key:0", port=node.single_port), LOADING)
+
+    def test_a_loading_majority_cannot_be_forced_into_a_new_cluster(self):
+        with Cluster(1) as cluster:
+            node = cluster.wait_leader()
+            self.fill(node.port)
+            self.assertEqual(node.call("SAVE"), "OK")
+            node.kill()
+            self.block("/snapshots/")
+            node.start()
+            until(lambda: "loading the snapshot: " in node.log_text(), 30, "the node is loading")
+            done = run_recover(self.home, {1: cluster}, "force-new-cluster", "--yes_i_accept_data_loss")
+            self.assertIn("once they have loaded their data", done.stderr)
+            self.rule.unlink()
 
     @pytest.mark.timing
     def test_every_probe_is_answered_within_a_second_until_the_replay_has_ended(self):
