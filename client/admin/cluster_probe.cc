@@ -75,7 +75,7 @@ bool may_have_shards(const std::vector<Address>& nodes, std::chrono::millisecond
                      TopologySource source) {
   const NodeStatus node =
       query_one(fastest_first(nodes, timeout).front(), std::min(timeout, kNodeTimeout));
-  if (node.refused && has_permanent_error(node)) return false;
+  if ((node.refused || nodes.size() == 1) && has_permanent_error(node)) return false;
   return node.shard.configured || node.leader_id == 0 || !is_trusted(node, source);
 }
 

@@ -231,8 +231,9 @@ class Doctor(unittest.TestCase):
             (snapshot,) = glob.glob(f"{node.data_dir}/snapshots/*.rdb")
             slowly = ["strace", "-D", "-f", "-P", snapshot, *hang("read,pread64"), *node.arguments()]
             node.arguments = lambda: slowly
-            until(node.start().answers, 20, "it answers")
+            node.start()
             try:
+                until(node.raft_if_up, 20, "it answers")
                 self.assertIn("\nWait for loading to finish. To see the progress", self.await_finding(node, "loading", node.id))
             finally:
                 end_tracer(node)

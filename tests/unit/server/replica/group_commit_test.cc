@@ -149,32 +149,12 @@ class PacedBatch : public testing::Test {
   raft::Index in_flight = 0;
 };
 
-TEST_F(PacedBatch, BecomesOneEntryThatGoesToTheQuorumFirst) {
+TEST_F(PacedBatch, BecomesOneEntryThatGoesToAllFollowers) {
   commit();
   EXPECT_EQ(last(), in_flight + 1);
   commit();
   EXPECT_EQ(second.take(), "+OK\r\n+OK\r\n+OK\r\n");
-  EXPECT_EQ(node.replica().consensus().replicas_with(last()), 1U);
-  node.pass_ms(2);
-  node.settle();
   EXPECT_EQ(node.replica().consensus().replicas_with(last()), 2U);
-}
-
-TEST_F(PacedBatch, GoesToAllFollowersOnceAClientUsesWait) {
-  commit();
-  commit();
-  EXPECT_EQ(second.take(), "+OK\r\n+OK\r\n+OK\r\n");
-  ASSERT_FALSE(second.send("WAIT 2 0"));
-  node.settle();
-  ASSERT_TRUE(second.may_resume_called());
-  EXPECT_EQ(second.call("WAIT 2 0"), ":2\r\n");
-
-  node.pass_ms(5);
-  write(first);
-  write(second);
-  commit();
-  commit();
-  EXPECT_EQ(node.replica().consensus().replicas_with(in_flight + 3), 2U);
 }
 
 TEST_F(PacedBatch, IsProposedOnceItHasManyWrites) {

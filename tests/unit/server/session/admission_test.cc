@@ -54,7 +54,7 @@ TEST_P(LoadingAlone, ADiskWithoutRoomIsReportedFirst) {
   node_.fill_disk(true);
   EXPECT_THAT(client.call("SET x 1"), StartsWith("-MISCONF "));
   EXPECT_THAT(client.call("GET x"), StartsWith("-LOADING "));
-  EXPECT_EQ(client.call("PING"), "+PONG\r\n");
+  EXPECT_THAT(client.call("PING"), StartsWith("-LOADING "));
 }
 
 TEST_P(LoadingFollower, SendsClientsToTheLeader) {
