@@ -206,7 +206,7 @@ ClusterChange::Outcome ClusterChange::wait_for_data(
 
 ClusterChange::Outcome ClusterChange::add(uint64_t id, const std::string& client,
                                           const std::string& peer, bool promote) {
-  const auto now = RAFTKV_TRY(view());
+  auto now = RAFTKV_TRY(view());
   if (const MemberView* known = now.find(id)) {
     if (known->client != client || known->peer != peer) {
       return failure(
