@@ -137,7 +137,10 @@ void SimCluster::disk_faults(SimNode& node) {
     const uint64_t us = random.between(10'000, 3'000'000);
     trace_.say("the disk of node {} is full for {} us", node.id(), us);
     node.set_disk_full(true);
-    world_.after(us, [&node] { node.set_disk_full(false); });
+    world_.after(us, [this, &node] {
+      if (!faults_persist_)
+        node.set_disk_full(false);  // the liveness phase may have filled it again
+    });
   }
   if (random.chance(profile_.disk_hangs)) {
     ++totals_.disk_hangs;

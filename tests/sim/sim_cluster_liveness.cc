@@ -339,12 +339,21 @@ void SimCluster::depose(SimNode& old, SimNode& slow, Succession how) {
 }
 
 bool SimCluster::check_succession(SimNode& slow, SlowPhase phase) {
-  SimNode& old = *leader();
+  const raft::Index committed = leader()->raft_status().commit;
   // The leader is replaced while batches follow each other without a pause.
   for (int i = 0; i < 4; ++i) {
     world_.after(400'000, [&probe = add_probe(/*think_us_max=*/20'000)] { probe.stop(); });
   }
   world_.run_until(world_.now_us() + 300'000);
+  // A main thread may still be in a long command that began among the random faults.
+  const auto is_ready = [&](raft::NodeId id) {
+    return id == slow.id() || nodes_[id - 1]->applied_index() > committed;
+  };
+  if (!run_until(
+          [&] { return leader() != nullptr && std::ranges::all_of(running_voters(), is_ready); },
+          "a member did not catch up"))
+    return false;
+  SimNode& old = *leader();
   const Succession how = draw_succession(phase);
   const raft::Term term = old.raft_status().term;
   const uint64_t campaigns = slow.raft_status().elections_started;
