@@ -141,7 +141,8 @@ void LeaderFinder::on_status(Node& node, const std::string& line) {
     if (!node.is_seed || (route_.term != 0 && !lost))
       return on_error(node, "this node belongs to another cluster");
     shard_id_ = words[1];
-    route_ = {.epoch = route_.epoch + 1, .cluster = route_.cluster + 1};
+    route_ = {
+        .epoch = route_.epoch + 1, .cluster = route_.cluster + 1, .starting = route_.starting};
   }
   node.problem.clear();
   node.refuses = false;

@@ -22,7 +22,9 @@ SessionKeeper::SessionKeeper(Environment& environment)
     : environment_(environment),
       route_(environment.context.route),
       ttl_ms_(std::max(kSessionTtlMinMs, 4 * environment.plan.outcome_timeout_ms)),
-      channel_(environment) {}
+      channel_(environment) {
+  route_.starting = true;
+}
 
 void SessionKeeper::acknowledge(uint64_t connection, uint64_t number) {
   if (acknowledgements_.size() < kQueuedAcknowledgementsMax) acknowledgements_[connection] = number;
@@ -77,6 +79,7 @@ void SessionKeeper::renew(const Target& leader) {
       id_ = 0;
     }
     route_.session = id_;
+    route_.starting = false;
     new_leader_since_ms_.reset();
     renewed_at_ms_ = environment_.context.now_ms - channel_.elapsed_ms();
     for (const auto& [connection, number] : sent) {
@@ -92,6 +95,7 @@ bool SessionKeeper::succeeded(const Result<std::string>& reply) {
   const std::string problem = reply ? "" : reply.error().text;
   if (std::exchange(problem_, problem) != problem && !reply && route_.session == 0)
     environment_.plan.log("could not open or renew the session, so writes must wait: " + problem);
+  if (!reply) route_.starting = false;  // reads need no session
   return reply.has_value();
 }
 

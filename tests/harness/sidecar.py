@@ -38,9 +38,12 @@ class Sidecar:
             self.kill()
             assert self.process.returncode in (0, -9), f"the proxy has failed with code {self.process.returncode}: {self.output()}"
 
-    def start(self):
+    def spawn(self):
         self.log.truncate(0)
         self.process = subprocess.Popen(self.command, stdout=self.log, stderr=self.log, env=self.environment, preexec_fn=die_with_parent)
+
+    def start(self):
+        self.spawn()
         until(lambda: "Ready" in self.output() or self.process.poll() is not None, 20, "the proxy is ready")
         assert self.process.poll() is None, self.output()
 

@@ -81,7 +81,8 @@ void ProxiedConnection::follow_route() {
 bool ProxiedConnection::wants_link() const {
   // The first link also tells which limits apply to an incomplete request.
   const bool begins = first_number_ == 0 && !from_client.empty();
-  return !has_link() && !finished_ && route_.reachable && context_.now_ms >= retry_at_ms_ &&
+  return !has_link() && !finished_ && route_.reachable && !route_.starting &&
+         context_.now_ms >= retry_at_ms_ &&
          (begins || !requests_.empty() || has(sidecar::kCaching) || resumable_.has_checkpoint());
 }
 

@@ -22,6 +22,9 @@ struct Route {
   bool reachable = false;  // that leader answers
   uint64_t session = 0;    // 0: there is none, so the leader executes no write
   uint64_t cluster = 0;    // changes if the nodes have formed a new cluster
+  // The first attempt to open a session has not ended. Requests wait, because a watch or
+  // subscription that begins without a session would not survive an immediate failover.
+  bool starting = false;
 
   friend bool operator==(const Route&, const Route&) = default;
 };

@@ -1,5 +1,6 @@
 """Subscriptions and watches behind real sidecar proxies."""
 
+import contextlib
 import unittest
 
 from tests.harness.cluster import Cluster, patience, until
@@ -38,6 +39,22 @@ class Resumption(unittest.TestCase):
         self.assertEqual(subscriber.read()[2], b"last")
         self.assertTrue(opted_out.closed_within(patience(10)))
         self.assertEqual(watcher.pipeline([("MULTI",), ("INCR", "k"), ("EXEC",)])[-1], [1])
+
+    def test_a_watch_that_is_sent_while_the_proxy_starts_waits_for_its_session(self):
+        def connect():
+            with contextlib.suppress(ConnectionRefusedError):
+                return proxy.connect()
+
+        cluster = self.enterContext(Cluster(1))
+        proxy = self.enterContext(Sidecar(cluster, "--timeout_ms=60000"))
+        proxy.kill()
+        self.assertEqual(cluster.call("CLIENT", "PAUSE", 1500, "WRITE"), "OK")
+        proxy.spawn()
+        with until(connect, 20, "the proxy listens") as watcher:
+            self.assertEqual(watcher.call("WATCH", "k"), "OK")
+            cluster.nodes[0].kill()
+            cluster.nodes[0].start()
+            self.assertEqual(watcher.pipeline([("MULTI",), ("INCR", "k"), ("EXEC",)])[-1], [1])
 
     def test_a_restarted_node_resumes_subscribers_and_repeats_nothing(self):
         cluster = self.enterContext(Cluster(1))
