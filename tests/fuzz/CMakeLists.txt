@@ -55,6 +55,9 @@ foreach(name fuzz_frames fuzz_hello)
   target_link_libraries(${name} PRIVATE fuzzed_peer)
 endforeach()
 
+add_library(fuzzed_patterns STATIC)
+raftkv_fuzz_sources(fuzzed_patterns base/pattern/*.cc)
+
 # All types of values, and their forms in RDB files.
 add_library(fuzzed_values STATIC)
 set_source_files_properties(${CMAKE_SOURCE_DIR}/storage/data/json/parser.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
@@ -81,7 +84,7 @@ raftkv_fuzz_target(fuzz_restore resp/reply_*.cc resp/double_text.cc server/comma
   server/command/hash/*.cc server/command/hyperloglog/*.cc server/command/list/*.cc
   server/command/set/*.cc server/command/sorted_set/*.cc server/command/stream/*.cc
   server/command/json/*.cc server/command/core/keys.cc server/command/core/local_text.cc)
-target_link_libraries(fuzz_restore PRIVATE fuzzed_values ${RE2_LIBRARY})
+target_link_libraries(fuzz_restore PRIVATE fuzzed_patterns fuzzed_values ${RE2_LIBRARY})
 
 add_library(fuzzed_lua STATIC)
 raftkv_fuzz_sources(fuzzed_lua base/*.cc server/lua/*.cc resp/reply_*.cc resp/double_text.cc resp/inline_request.cc)
