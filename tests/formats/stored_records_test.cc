@@ -233,6 +233,11 @@ TEST_F(SnapshotParts, OfAReplacedShard) {
   t.node.settle();
   ASSERT_TRUE(t.record().replaced);
   expect_frozen("replaced shard", t.record().encode());
+
+  ShardRecord with_cause = t.record();
+  with_cause.suspension = "reverted shard 1 has seen a later entry";
+  expect_frozen("replaced shard", with_cause, &ShardRecord::encode, ShardRecord::decode,
+                kStoredSuspensionVersion);
 }
 
 // A part that a later release adds must be empty at cluster version 1.

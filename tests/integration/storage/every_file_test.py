@@ -13,7 +13,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.formats.write_files import log_digest, run, write_every_type, write_other_state
 from tests.harness.cluster import TIME_FACTOR, LONG_TIMEOUTS, Cluster, Node, patience, until
+from tests.harness.mixed_cluster import FLAGS, Writer
 from tests.harness.wire import ConnectionLost
 
 pytestmark = pytest.mark.long
@@ -197,6 +199,25 @@ class EveryFile(unittest.TestCase):
 
 @unittest.skipUnless("RAFTKV_OLD_SERVER" in os.environ, "needs the previous release in RAFTKV_OLD_SERVER")
 class Rollback(unittest.TestCase):
+    def test_each_release_loads_the_snapshot_of_the_other(self):
+        cluster = Cluster(1, [*LONG_TIMEOUTS, *FLAGS, "--digest_interval_s=0"])
+        node, old = cluster.nodes[0], True
+        node.arguments = lambda: [os.environ["RAFTKV_OLD_SERVER"], *Node.arguments(node)[1:]] if old else Node.arguments(node)
+        with cluster:
+            writer = Writer(cluster, seed=1, first_database=1)
+            for release in "old", "new":
+                write_every_type(cluster, release)
+                write_other_state(cluster, release)
+                writer.round(node)
+                run(node, "SAVE")
+                snapshot, check = node.raft()["raft_snapshot_index"], log_digest(cluster)
+                node.kill()
+                old = not old
+                cluster.start()
+                until(lambda check=check: int(node.raft()["raft_digest_last_ok_index"]) == check, 30, "the logged digest is verified")
+                self.assertEqual(node.raft()["raft_snapshot_index"], snapshot)
+                self.assertEqual(node.raft()["raft_digest_mismatches"], "0")
+
     def test_changing_between_releases_is_not_mistaken_for_damage(self):
         cluster = Cluster(1, LONG_TIMEOUTS)  # in release 1.2, a single node steps down if its disk is slow
         node, old = cluster.nodes[0], True
