@@ -231,6 +231,9 @@ class Clients:
                 run.result()
         # The node may still have commands of connections that are closed.
         until(lambda: self.end_scripts(("CLIENT", "KILL", "TYPE", "normal")), PATIENCE_S, "the last script has ended")
+        for rule in self.call("RAFT.CHANGES", "LIST"):  # a change stream cannot be deleted while it has a rule
+            fields = dict(zip(rule[::2], rule[1::2]))
+            assert not self.ask([("SELECT", fields[b"db"]), ("RAFT.CHANGES", "DEL", fields[b"stream"])])
         other_databases = [command for i in range(1, 16) for command in (("SELECT", i), ("FLUSHDB",))]
         assert not self.ask([*other_databases, ("SCRIPT", "FLUSH"), ("FUNCTION", "FLUSH")])
 
