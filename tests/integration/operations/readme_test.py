@@ -48,6 +48,8 @@ class FirstSteps(unittest.TestCase):
         commands, example = blocks_of(README, "Quick start")
         start = commands.splitlines()[0]
         self.shell(start)
+        self.preamble += f"export RAFTKV_NODES={HOST}:{self.port}\n"  # in place of the default port
+        self.shell("build/raftkv-cli transfer --to 3")  # the load of the README's second command can cause an election
         self.assert_session(example)
 
         self.shell(start)
