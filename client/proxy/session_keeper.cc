@@ -39,6 +39,10 @@ void SessionKeeper::tick(const Target& leader, const std::function<bool()>& awai
     problem_.clear();
   }
   channel_.check_timeout();
+  // While writes are stalled, reads must not time out in waiting for the first session.
+  const uint64_t start_wait_ms = environment_.plan.outcome_timeout_ms / 2;
+  if (new_leader_since_ms_ && environment_.context.now_ms > *new_leader_since_ms_ + start_wait_ms)
+    route_.starting = false;
   if (channel_.busy() || !route_.reachable) return;
   if (new_leader_since_ms_ && route_.session != 0 &&
       environment_.context.now_ms < *new_leader_since_ms_ + kResumptionMsMax && awaits_resumption())

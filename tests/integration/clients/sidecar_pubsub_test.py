@@ -3,6 +3,8 @@
 import contextlib
 import unittest
 
+import pytest
+
 from tests.harness.cluster import Cluster, patience, until
 from tests.harness.sidecar import Sidecar
 
@@ -40,17 +42,26 @@ class Resumption(unittest.TestCase):
         self.assertTrue(opted_out.closed_within(patience(10)))
         self.assertEqual(watcher.pipeline([("MULTI",), ("INCR", "k"), ("EXEC",)])[-1], [1])
 
-    def test_a_watch_that_is_sent_while_the_proxy_starts_waits_for_its_session(self):
+    def connect_to_starting_proxy(self, cluster, write_pause_ms, *flags):
         def connect():
             with contextlib.suppress(ConnectionRefusedError):
                 return proxy.connect()
 
-        cluster = self.enterContext(Cluster(1))
-        proxy = self.enterContext(Sidecar(cluster, "--timeout_ms=60000"))
+        proxy = self.enterContext(Sidecar(cluster, "--timeout_ms=60000", *flags))
         proxy.kill()
-        self.assertEqual(cluster.call("CLIENT", "PAUSE", 1500, "WRITE"), "OK")
+        self.assertEqual(cluster.call("CLIENT", "PAUSE", write_pause_ms, "WRITE"), "OK")
         proxy.spawn()
-        with until(connect, 20, "the proxy listens") as watcher:
+        return until(connect, 20, "the proxy listens")
+
+    @pytest.mark.timing
+    def test_a_read_does_not_time_out_while_the_proxy_waits_for_its_first_session(self):
+        cluster = self.enterContext(Cluster(1))
+        with self.connect_to_starting_proxy(cluster, 60000, "--outcome_timeout_ms=4000") as reader:
+            self.assertIsNone(reader.call("GET", "k"))
+
+    def test_a_watch_that_is_sent_while_the_proxy_starts_waits_for_its_session(self):
+        cluster = self.enterContext(Cluster(1))
+        with self.connect_to_starting_proxy(cluster, 1500) as watcher:
             self.assertEqual(watcher.call("WATCH", "k"), "OK")
             cluster.nodes[0].kill()
             cluster.nodes[0].start()
