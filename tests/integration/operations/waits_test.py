@@ -89,15 +89,23 @@ class PreStopHook(unittest.TestCase):
     def test_it_gives_up_on_a_stalled_pod(self):
         self.assertEqual(self.delay_s("loading_loaded_bytes:5 raft_leader_id:1 raft_last_index:$((clock+50))"), 600)
 
+    def test_it_gives_up_on_a_pod_that_keeps_crashing_while_it_loads(self):
+        self.assertEqual(self.delay_s("run_id:$clock loading_loaded_bytes:$clock"), 1200)
+        self.assertEqual(self.delay_s("run_id:$((clock>600)) loading_loaded_bytes:$clock"), 3000, "a single restart")
+
+    def test_it_gives_up_on_a_pod_without_space_for_a_snapshot(self):
+        self.assertEqual(self.delay_s("raft_leader_id:1 raft_last_index:3 raft_disk_full:1"), 600)
+
     def test_following_the_writes_is_no_progress(self):
         self.assertEqual(self.delay_s("raft_applied_index:$clock", failed="proxy"), 600)
 
     def test_a_hung_node_does_not_use_up_the_grace_period(self):
         supervisor = Path(ROOT, "packaging/helm/raftkv/files/run.sh").read_text().partition("\nexec_server &\n")[2]
-        hung = 'sleep() { echo "$1"; }; watch() { kill -TERM $$; false; }; trap "" TERM; env sleep 600 &\n'
-        result = shell("sh", hung + supervisor, QUORUM_WAIT_SECONDS=10)
-        self.assertEqual(result.stdout, "55\n")
-        self.assertNotEqual(result.returncode, 0)
+        for cause in "kill -TERM $$; false", "true":  # the pod is deleted, or its values change
+            hung = f'sleep() {{ echo "$1"; }}; watch() {{ {cause}; }}; trap "" TERM; env sleep 600 &\n'
+            result = shell("sh", hung + supervisor, QUORUM_WAIT_SECONDS=10)
+            self.assertEqual(result.stdout.splitlines()[-1], "55")
+            self.assertNotEqual(result.returncode, 0)
 
     def test_it_ends_within_the_grace_period(self):
         self.assertEqual(self.delay_s("loading_loaded_bytes:$clock", limit=900), 900)

@@ -49,7 +49,7 @@ leader() {
 info_of() {
   REDISCLI_AUTH="$(head -n 1 "$RAFTKV_PASSWORD_FILE")" timeout 10 redis-cli -h "$1.$PODS_DOMAIN" -p 7001 --user "$RAFTKV_USER" \
     ${RAFTKV_CACERT:+--tls --cacert "$RAFTKV_CACERT"} ${RAFTKV_CERT:+--cert "$RAFTKV_CERT" --key "$RAFTKV_KEY"} \
-    INFO raft keyspace persistence 2>/dev/null | tr -d '\r' | grep -E '^(raft_|db|loading_)'
+    INFO raft keyspace persistence server 2>/dev/null | tr -d '\r' | grep -E '^(raft_|db|loading_|run_id:)'
 }
 
 # A key for the purpose $1 that the restore job and the nodes can derive, and nobody else.

@@ -190,7 +190,7 @@ server=$!
 # The pod's grace period is hours long for the sake of stop.sh. A hung node must not use it up.
 trap 'kill -TERM "$server"; { sleep $((QUORUM_WAIT_SECONDS + 45)) && kill -KILL "$server"; } &' TERM INT
 trap 'kill -HUP "$server"' HUP
-{ watch && echo "Restarting the container to apply the new values." && kill -TERM "$server"; } &
+{ watch && echo "Restarting the container to apply the new values." && kill -TERM $$; } &
 
 # A signal ends a wait.
 while wait "$server"; code=$?; kill -0 "$server" 2>/dev/null; do :; done

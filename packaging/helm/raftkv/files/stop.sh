@@ -10,16 +10,28 @@ quorum_needs_this_node() {
   [ "$REPLICAS" -ge 3 ] && [ "$(count_ready "$POD_NAME")" -le $((REPLICAS / 2)) ] && probe "$POD_NAME" /readyz
 }
 
-# Prints something that changes while a pod that is not ready loads its data or catches up.
-progress() {
+# keeps_crashing POD INFO: has the pod restarted twice during this wait? It then repeats its load without completing it,
+# for example for lack of memory, and may need this very update.
+runs=''
+keeps_crashing() {
+  run="$(echo "$2" | sed -n "s/^run_id:/$1:/p")"
+  runs="$(printf '%s\n' "$runs" "$run" | sort -u)"
+  [ "$(echo "$runs" | grep -c "^$1:")" -gt 2 ]
+}
+
+# Sets $current to something that changes while a pod that is not ready loads its data or catches up.
+read_progress() {
+  current=''
   first="$(info_of "$POD_NAME" | sed -n 's/^raft_first_index://p')"
   for pod in $(pods); do
     # A pod that fails only the proxy check has its data, and just follows the writes.
     if is_ready "$pod" || probe "$pod" '/readyz?exclude=proxy' || ! info="$(info_of "$pod")"; then continue; fi
-    echo "$info" | grep -E '^(loading_loaded_bytes|raft_applied_index):'
+    if keeps_crashing "$pod" "$info"; then continue; fi
+    current="$current $(echo "$info" | grep -E '^(loading_loaded_bytes|raft_applied_index):')"
+    if echo "$info" | grep -q '^raft_disk_full:1'; then continue; fi
     # A follower whose log ends before this one begins is receiving a snapshot, for which INFO has no counter.
     last="$(echo "$info" | sed -n 's/^raft_last_index://p')"
-    if echo "$info" | grep -q '^raft_leader_id:[1-9]' && [ $((last + 1)) -lt "${first:-0}" ]; then date +%s; fi
+    if echo "$info" | grep -q '^raft_leader_id:[1-9]' && [ $((last + 1)) -lt "${first:-0}" ]; then current="$current $(date +%s)"; fi
   done
 }
 
@@ -28,7 +40,7 @@ progress() {
 began="$(date +%s)"
 changed_at="$began" previous=''
 while quorum_needs_this_node; do
-  current="$(progress)"
+  read_progress
   now="$(date +%s)"
   [ "$current" = "$previous" ] || changed_at="$now"
   previous="$current"
