@@ -194,11 +194,16 @@ node_serves() { node_answers "$1" && node_knows_leader "$1" && [[ "$(info_sectio
 # hardly count.
 io_progress() { awk '/^[rw]char:/ { print int($2 / 2 ^ 24) }' "/proc/$1/io" 2>/dev/null || true; }
 
-# node_progress PID PORT: prints something that changes while the node loads its data or catches up.
+# node_progress PID PORT [GOAL]: prints something that changes while the node loads its data, or applies the entries
+# up to the index GOAL. Following the writes of clients beyond that index is not progress.
 node_progress() {
-  info_field "$2" raft_applied_index
+  local persistence applied
+  persistence="$(info_section "$2" persistence)"
+  applied="$(info_field "$2" raft_applied_index)"
+  [[ "$persistence" != *$'\nloading:0'* || "$applied" -lt "${3:-0}" ]] || return 0
+  printf '%s\n' "$applied"
   # INFO has no counter for a snapshot that is being received.
-  info_section "$2" persistence | grep ^loading_loaded_bytes: || io_progress "$1"
+  grep ^loading_loaded_bytes: <<<"$persistence" || io_progress "$1"
 }
 
 # wait_until SECONDS CONDITION PROGRESS [ARGUMENT...]: waits until the command CONDITION succeeds. That may take any

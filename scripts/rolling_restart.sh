@@ -87,7 +87,7 @@ all_caught_up() {
 }
 pending_progress() {
   local home
-  for home in "${pending[@]}"; do node_progress "$(server_of "$home")" "${port_of[$home]}"; done
+  for home in "${pending[@]}"; do node_progress "$(server_of "$home")" "${port_of[$home]}" "$goal"; done
 }
 wait_for_all() {
   goal=""

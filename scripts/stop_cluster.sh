@@ -70,10 +70,14 @@ for home in "${!running[@]}"; do
   others=$((others + 1))
 done
 
+all_exited() { for pid; do has_exited "$pid" || return 1; done; }
+all_progress() { for pid; do io_progress "$pid"; done; }
+wait_until "$timeout_s" all_exited all_progress "${running[@]}" || true
+
 killed=0
 for home in "${!running[@]}"; do
   pid="${running[$home]}"
-  if ! wait_until "$timeout_s" has_exited io_progress "$pid"; then
+  if ! has_exited "$pid"; then
     say "$(basename "$home") made no progress for $timeout_s s and was killed (pid $pid)."
     kill -KILL "$pid" 2>/dev/null || true
     killed=$((killed + 1))

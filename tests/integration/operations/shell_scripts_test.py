@@ -216,6 +216,26 @@ class Scripts(unittest.TestCase):
                 self.assertEqual(client.call("DBSIZE"), 100_000)
             self.assertEqual(self.stop()[0], 0)
 
+    def test_the_writes_of_clients_do_not_extend_the_timeout(self):
+        self.assertEqual(self.start("--nodes", 1)[0], 0)
+        with Connection((HOST, self.port)) as client:
+            self.assertEqual(client.call("ACL", "SETUSER", "default", "-cluster"), "OK")  # the script cannot find the leader
+        writer = subprocess.Popen(f"redis-cli -p {self.port} -r -1 -i 0.1 INCR n".split(), stdout=subprocess.DEVNULL, preexec_fn=die_with_parent)
+        self.addCleanup(self.enterContext(writer).kill)
+        code, _, err = self.script("rolling_restart.sh", "--dir", self.dir, "--timeout", 2)
+        self.assertEqual(code, 1)
+        self.assertIn("not all nodes are serving clients", err)
+
+    @pytest.mark.timing
+    def test_hung_nodes_share_the_timeout_of_a_stop(self):
+        self.assertEqual(self.start("--nodes", 3)[0], 0)
+        # The nodes hang only after the script has asked them for their members.
+        hang = {"BASH_FUNC_kill%%": '() { builtin kill "${@/-TERM/-STOP}"; }'}
+        began = time.monotonic()
+        code, out, _ = self.script("stop_cluster.sh", "--dir", self.dir, "--timeout", 3, **hang)
+        self.assertLess(time.monotonic() - began, 9)
+        self.assertEqual((code, out.count("was killed"), self.pids()), (1, 3, []))
+
     def test_the_flags_of_a_rolling_restart_are_not_lost_in_silence(self):
         self.assertEqual(self.start("--nodes", 3, "--", *timeout_flags())[0], 0)
         code, out, err = self.script("rolling_restart.sh", "--dir", self.dir, "--", "--maxclients=123")
