@@ -12,7 +12,10 @@ raftkv_use_profile(chaos_client json)
 raftkv_unite(chaos_client 10)
 
 # These are preloaded into single processes.
-foreach(library chaos_clock chaos_disk chaos_read chaos_redirect)
+foreach(library chaos_clock chaos_disk chaos_redirect)
   add_library(${library} MODULE ${library}.cc)
   target_link_libraries(${library} PRIVATE raftkv_options ${CMAKE_DL_LIBS})
 endforeach()
+# Other programs inherit this library too, so it must not need a sanitizer's runtime.
+add_library(chaos_read MODULE chaos_read.cc)
+target_link_libraries(chaos_read PRIVATE $<$<NOT:$<BOOL:${RAFTKV_SANITIZE}>>:raftkv_options> ${CMAKE_DL_LIBS})

@@ -16,11 +16,10 @@ PROGRAMS = os.path.join(BUILD_DIR, "tests", "chaos")
 CLIENT = os.path.join(PROGRAMS, "chaos_client")
 CLOCK = os.path.join(PROGRAMS, "libchaos_clock.so")
 SLOW_DISK = os.path.join(PROGRAMS, "libchaos_disk.so")
-# Added to the environment of a client whose connections pass the proxy. AddressSanitizer would insist on being loaded first.
-REDIRECTED = {
-    "LD_PRELOAD": os.path.join(PROGRAMS, "libchaos_redirect.so"),
-    "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0",
-}
+# AddressSanitizer would otherwise insist on being loaded first.
+ALLOW_PRELOAD = {"ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"}
+# Added to the environment of a client whose connections pass the proxy.
+REDIRECTED = {**ALLOW_PRELOAD, "LD_PRELOAD": os.path.join(PROGRAMS, "libchaos_redirect.so")}
 # A node refuses writes while less than 384 MB are free.
 DISK_BYTES = 704 << 20
 START_S = 90  # a restored node prepares its data directory twice, and the machine is busy

@@ -4,16 +4,15 @@ import contextlib
 import os
 import socket
 import time
-import unittest
 import urllib.request
 from pathlib import Path
 from unittest import mock
 
 import pytest
 
-from tests.chaos.chaos_cluster import PROGRAMS
+from tests.chaos.chaos_cluster import ALLOW_PRELOAD, PROGRAMS
 from tests.harness.certificates import Authority
-from tests.harness.cluster import HOST, SANITIZED, Cluster, patience, until
+from tests.harness.cluster import HOST, Cluster, patience, until
 from tests.harness.in_folder import READY, InFolder, call
 from tests.harness.recover import run_recover
 from tests.harness.shards import ShardedCluster
@@ -39,12 +38,11 @@ def persistence(**where):
 
 
 @pytest.mark.own_network
-@unittest.skipIf(SANITIZED, "not applicable: a sanitizer must be the first library")
 class Loading(InFolder):
     def setUp(self):
         super().setUp()
         self.rule = self.home / "blocked"
-        self.enterContext(mock.patch.dict(os.environ, LD_PRELOAD=f"{PROGRAMS}/libchaos_read.so", CHAOS_READ_FILE=str(self.rule)))
+        self.enterContext(mock.patch.dict(os.environ, ALLOW_PRELOAD, LD_PRELOAD=f"{PROGRAMS}/libchaos_read.so", CHAOS_READ_FILE=str(self.rule)))
 
     def block(self, path, offset=MIDWAY):
         self.rule.write_text(f"{path} {offset}")
