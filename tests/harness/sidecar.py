@@ -6,7 +6,7 @@ import tempfile
 import urllib.error
 import urllib.request
 
-from tests.harness.cluster import CLI, die_with_parent, patience, until
+from tests.harness.cluster import CLI, TIME_FACTOR, die_with_parent, patience, until
 from tests.harness.ports import HOST, HTTP_OFFSET, free_port_base
 from tests.harness.wire import Connection
 
@@ -20,6 +20,8 @@ class Sidecar:
         self.address = path or (HOST, self.port)
         self.http_address = f"{HOST}:{self.port + HTTP_OFFSET}"
         self.command = [CLI, "proxy", "--listen", path or f"{HOST}:{self.port}", "--http", self.http_address]
+        if TIME_FACTOR > 1:  # the election timeout is multiplied too
+            self.command.append(f"--outcome_timeout_ms={round(30_000 * TIME_FACTOR)}")
         self.command += ["--nodes", nodes or cluster.node_list, *map(str, flags)]
         self.environment = {**os.environ, "RAFTKV_PASSWORD": cluster.password or "", "RAFTKV_USER": cluster.user or ""}
         self.log = tempfile.TemporaryFile("a+")
