@@ -68,7 +68,8 @@ class PreStopHook(unittest.TestCase):
         cat() { :; }
         date() { echo "$clock"; }
         sleep() { clock=$((clock + 300)); }
-        probe() { ! in_list "$1" "$LOADING" || [ "$clock" -ge 3000 ] || [ "$2" = "/readyz?exclude=$FAILED" ]; }
+        probe() { if [ "$2" = /livez ]; then [ "$FAILED" != name ] || [ "$1" = "$POD_NAME" ]; else readyz "$@"; fi; }
+        readyz() { ! in_list "$1" "$LOADING" || [ "$clock" -ge 3000 ] || [ "$2" = "/readyz?exclude=$FAILED" ]; }
         info_of() {
           if in_list "$1" "$LOADING"; then eval "printf '%s\\n' $INFO"; else printf '%s\\n' raft_first_index:50 "raft_applied_index:$clock"; fi
         }
@@ -113,6 +114,10 @@ class PreStopHook(unittest.TestCase):
 
     def test_the_only_pod_with_data_stays(self):
         self.assertEqual(self.delay_s("loading_loaded_bytes:$clock", loading="kv-1 kv-2"), 3000)
+
+    def test_it_does_not_delay_an_uninstall(self):
+        """Without the Service, a pod can resolve only its own name."""
+        self.assertEqual(self.delay_s("", loading="kv-1 kv-2", failed="name"), 0)
 
     def test_a_pod_that_is_not_needed_stops_at_once(self):
         for loading in ("", "kv-0 kv-1"):

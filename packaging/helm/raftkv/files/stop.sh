@@ -4,10 +4,19 @@
 
 eval "$(cat /etc/raftkv/cluster.env)"
 
+# Fails after helm uninstall, which deletes the names of the other pods. A pod's own name remains in its /etc/hosts.
+another_pod_answers() {
+  for pod in $(pods); do
+    if [ "$pod" != "$POD_NAME" ] && probe "$pod" /livez; then return 0; fi
+  done
+  return 1
+}
+
 quorum_needs_this_node() {
   # Pods that are loading still vote, so this one may be serving although no other is ready. Its own probe fails if the
-  # quorum is lost anyway, or if helm uninstall has deleted the pods' names.
-  [ "$REPLICAS" -ge 3 ] && [ "$(count_ready "$POD_NAME")" -le $((REPLICAS / 2)) ] && probe "$POD_NAME" /readyz
+  # quorum is lost anyway.
+  [ "$REPLICAS" -ge 3 ] && [ "$(count_ready "$POD_NAME")" -le $((REPLICAS / 2)) ] && probe "$POD_NAME" /readyz &&
+    another_pod_answers
 }
 
 # keeps_crashing POD INFO: has the pod restarted twice during this wait? It then repeats its load without completing it,
