@@ -20,7 +20,7 @@ class Sidecar:
         self.address = path or (HOST, self.port)
         self.http_address = f"{HOST}:{self.port + HTTP_OFFSET}"
         self.command = [CLI, "proxy", "--listen", path or f"{HOST}:{self.port}", "--http", self.http_address]
-        if TIME_FACTOR > 1:  # the election timeout is multiplied too
+        if TIME_FACTOR > 1 and "--outcome_timeout_ms" not in str(flags):  # the election timeout is multiplied too
             self.command.append(f"--outcome_timeout_ms={round(30_000 * TIME_FACTOR)}")
         self.command += ["--nodes", nodes or cluster.node_list, *map(str, flags)]
         self.environment = {**os.environ, "RAFTKV_PASSWORD": cluster.password or "", "RAFTKV_USER": cluster.user or ""}
