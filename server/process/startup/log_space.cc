@@ -6,6 +6,7 @@
 
 #include "server/command/info/info.h"
 #include "server/settings/machine_memory.h"
+#include "storage/log/identity.h"
 #include "storage/log/rocksdb/directory_log.h"
 
 namespace raftkv::server {
