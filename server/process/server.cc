@@ -139,6 +139,7 @@ std::jthread Server::respond_while_loading() {
        .accounts = authentication_.accounts_at_start(has_log),
        .protected_mode = config_.clients.protected_mode,
        .certificate_names_user = config_.clients.certificate_names_user,
+       .run_id = run_id_,
        .begin_us = started_us_ + loading_reply_delay_us(),
        .on_tick = on_tick,
        .on_stop_signal = on_stop_signal},

@@ -119,6 +119,7 @@ bool LoadingCommands::info(const Client& client, Args sections, resp::ReplyWrite
     text.field("redis_mode", client.mode);
     text.field("raftkv_version", kRaftkvVersion);
     text.field("process_id", getpid());
+    text.field("run_id", run_id_);
   }
   if (begin_section("Persistence"))
     write_info_loading(/*loading=*/true, meter_.status(), wall_clock_us(), text);

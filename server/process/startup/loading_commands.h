@@ -29,8 +29,9 @@ class LoadingCommands {
   };
 
   // The references must outlive this object.
-  LoadingCommands(const acl::Accounts& accounts, bool protected_mode, const LoadMeter& meter)
-      : accounts_(accounts), protected_mode_(protected_mode), meter_(meter) {}
+  LoadingCommands(const acl::Accounts& accounts, bool protected_mode, const LoadMeter& meter,
+                  const std::string& run_id)
+      : accounts_(accounts), protected_mode_(protected_mode), meter_(meter), run_id_(run_id) {}
 
   // The client is logged in if its certificate names a user, or if no password is required.
   Client connect(ClientSource source, std::string_view mode) const;
@@ -47,6 +48,7 @@ class LoadingCommands {
   const acl::Accounts& accounts_;
   const bool protected_mode_;
   const LoadMeter& meter_;
+  const std::string& run_id_;
   acl::GuessLimiter guesses_;
   uint64_t logins_resume_us_ = 0;
 };

@@ -99,7 +99,7 @@ class LoadingResponder {
   LoadingResponder(LoadingResponderOptions& options, const LoadMeter& meter)
       : options_(options),
         meter_(meter),
-        commands_(options.accounts, options.protected_mode, meter) {}
+        commands_(options.accounts, options.protected_mode, meter, options.run_id) {}
 
   void run(const std::stop_token& stop) {
     start_loop();

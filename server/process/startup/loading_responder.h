@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <string>
 #include <string_view>
 #include <thread>
 #include <vector>
@@ -33,6 +34,7 @@ struct LoadingResponderOptions {
   acl::Accounts accounts;
   bool protected_mode;
   bool certificate_names_user;
+  std::string run_id;
   uint64_t begin_us;                     // on the monotonic clock
   std::function<void()> on_tick;         // called twice a second, in the responder's thread
   std::function<void()> on_stop_signal;  // in that thread; the main loop gets the signal, too

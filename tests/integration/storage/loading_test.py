@@ -102,8 +102,10 @@ class Loading(InFolder):
         self.block(file)
         node = self.start_and_check_loading(*words)
         self.wait_until_midway()
+        (run_id,) = (line for line in call("INFO", "server").splitlines() if line.startswith(b"run_id:"))
         self.block("/snapshots/")  # the node must not need to read its own snapshot
         self.hear("READY")
+        self.assertIn(run_id, call("INFO", "server").splitlines(), "the Helm chart counts restarts by this field")
         imported = contents()
         self.assertIn(EXPIRY_MS, imported)
         node.kill()
