@@ -199,10 +199,15 @@ class EveryFile(unittest.TestCase):
 
 @unittest.skipUnless("RAFTKV_OLD_SERVER" in os.environ, "needs the previous release in RAFTKV_OLD_SERVER")
 class Rollback(unittest.TestCase):
+    def begin_with_old_release(self, cluster):
+        """Returns the cluster's node. `runs_old` selects its release at each start."""
+        node, self.runs_old = cluster.nodes[0], True
+        node.arguments = lambda: [os.environ["RAFTKV_OLD_SERVER"], *Node.arguments(node)[1:]] if self.runs_old else Node.arguments(node)
+        return node
+
     def test_each_release_loads_the_snapshot_of_the_other(self):
         cluster = Cluster(1, [*LONG_TIMEOUTS, *FLAGS, "--digest_interval_s=0"])
-        node, old = cluster.nodes[0], True
-        node.arguments = lambda: [os.environ["RAFTKV_OLD_SERVER"], *Node.arguments(node)[1:]] if old else Node.arguments(node)
+        node = self.begin_with_old_release(cluster)
         with cluster:
             writer = Writer(cluster, seed=1, first_database=1)
             for release in "old", "new":
@@ -212,7 +217,7 @@ class Rollback(unittest.TestCase):
                 run(node, "SAVE")
                 snapshot, check = node.raft()["raft_snapshot_index"], log_digest(cluster)
                 node.kill()
-                old = not old
+                self.runs_old = not self.runs_old
                 cluster.start()
                 until(lambda check=check: int(node.raft()["raft_digest_last_ok_index"]) == check, 30, "the logged digest is verified")
                 self.assertEqual(node.raft()["raft_snapshot_index"], snapshot)
@@ -220,14 +225,13 @@ class Rollback(unittest.TestCase):
 
     def test_changing_between_releases_is_not_mistaken_for_damage(self):
         cluster = Cluster(1, LONG_TIMEOUTS)  # in release 1.2, a single node steps down if its disk is slow
-        node, old = cluster.nodes[0], True
-        node.arguments = lambda: [os.environ["RAFTKV_OLD_SERVER"], *Node.arguments(node)[1:]] if old else Node.arguments(node)
+        node = self.begin_with_old_release(cluster)
         with cluster:
             for count, stop in enumerate([node.kill] * 4 + [node.terminate] * 3, 1):
                 self.assertEqual(cluster.call("SET", "large", bytes(33 << 20)), "OK")  # begins another write-ahead log file
                 self.assertEqual(cluster.call("INCR", "counter"), count)
                 stop()
-                old = not old
+                self.runs_old = not self.runs_old
                 cluster.start()
             self.assertEqual(cluster.call("INCR", "counter"), 8)
             node.kill()
