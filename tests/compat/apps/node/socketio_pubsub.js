@@ -6,8 +6,24 @@ const {createAdapter, createShardedAdapter} = require('@socket.io/redis-adapter'
 const {address, assert, run, until, whileLeaderIsLost, EXACTLY_ONCE} = require('./scenario');
 const {checkFeatures, startServer} = require('./socketio');
 
-// Not node-redis: the adapter does not expect that PUBLISH can fail. ioredis sends it again.
-const connected = () => new Redis(address).on('error', () => {});
+const numbersIn = (text) => [...String(text).matchAll(/<news (\d+)>/g)].map((match) => Number(match[1]));
+
+// After a reconnect, ioredis resends unanswered messages, and may send newer messages before them. So the
+// expected order is the one on the wire.
+const written = [];
+function recordWrites(socket) {
+  const write = socket.write.bind(socket);
+  socket.write = (data) => {
+    written.push(...numbersIn(data));
+    return write(data);
+  };
+}
+
+// Not node-redis: the adapter does not expect that PUBLISH can fail.
+function connected() {
+  const client = new Redis(address).on('error', () => {});
+  return client.on('connect', () => recordWrites(client.stream));
+}
 
 async function startServers(create) {
   const start = () => startServer(create(connected(), connected(), {requestsTimeout: 20000}));
@@ -18,13 +34,14 @@ run(async () => {
   await checkFeatures(await startServers(createShardedAdapter)); // SSUBSCRIBE and SPUBLISH
   const servers = await startServers(createAdapter);
   const clients = await checkFeatures(servers);
-  const sent = await whileLeaderIsLost(async (number) => servers[0].emit('news', number));
+  const sent = await whileLeaderIsLost(async (number) => servers[0].emit('news', `<news ${number}>`));
   // As with any Redis, a message is lost if no subscriber is connected.
   await until(() => {
     servers[0].emit('news', 'afterwards');
     return clients[1].seen.includes('afterwards');
   });
-  const numbers = clients[1].seen.filter(Number.isInteger);
-  assert.ok(numbers.every((number, i) => i === 0 || number > numbers[i - 1]), 'news came twice, or in disorder');
-  if (EXACTLY_ONCE) assert.equal(numbers.length, sent.length, 'news was lost');
+  const numbers = numbersIn(clients[1].seen);
+  const inOrder = written.reduce((count, number) => count + (number === numbers[count]), 0);
+  assert.ok(inOrder > 0 && inOrder === numbers.length, `published ${written}, but received ${numbers}`);
+  if (EXACTLY_ONCE) assert.deepEqual(numbers, [...sent.keys()]);
 });
