@@ -258,6 +258,8 @@ class Run:
             raise AssertionError(load.fault())
 
     def look_at_logs(self, cluster):
+        for crash in cluster.crashes:
+            self.fail("a node crashed", f"{crash}; see {cluster.home}")
         for node in cluster.nodes:
             if node.sanitizer_report():
                 self.fail("a sanitizer reported", f"{node}; see {node.log_path}")

@@ -311,7 +311,7 @@ class Disk(Fault):
         for node in self.nodes:
             node.empty_disk()
         for node in self.tolerated:
-            node.expected_to_end = False
+            node.expected_to_end = node in ended
         if ended:
             self.arena.log(f"  {', '.join(f'n{node.id}' for node in ended)} ended with its disk full, and is started again")
         self.arena.bring_up(self.nodes)

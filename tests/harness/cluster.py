@@ -51,6 +51,8 @@ LONG_TIMEOUTS = [f"--election_timeout_ms={round(3000 * TIME_FACTOR)}", f"--disk_
 ONE_LEADER = [*LONG_TIMEOUTS, "--slow_leader_transfer=false"]
 # With this variable a server has I/O threads on any machine, and moves even a lone client to them.
 ALWAYS_IO_THREADS = "RAFTKV_TEST_ALWAYS_IO_THREADS"
+# The exit codes after a bug. A refusal to run has a positive code, and SIGKILL comes from outside.
+CRASH_CODES = {-signal.SIGSEGV, -signal.SIGBUS, -signal.SIGILL, -signal.SIGFPE, -signal.SIGABRT}
 
 _libc = ctypes.CDLL(None, use_errno=True)
 _PR_SET_PDEATHSIG = 1
@@ -121,7 +123,7 @@ class Node:
         self.log_path = os.path.join(home, "server.log")
         self.process = None
         self.paused = False
-        self.expected_to_end = False
+        self.expected_to_end = False  # a test sets this to let the present process exit or crash
 
     def __repr__(self):
         return f"n{self.id}({self.port})"
@@ -158,6 +160,7 @@ class Node:
 
     def start(self):
         assert not self.alive(), f"{self} runs already"
+        self.record_crash(self.expected_to_end)
         os.makedirs(self.home, exist_ok=True)
         arguments, environment = self.with_io_threads(list(self.arguments()))
         with open(self.log_path, "ab") as log:
@@ -180,19 +183,27 @@ class Node:
     def alive(self):
         return self.process is not None and self.process.poll() is None
 
+    def record_crash(self, expected):
+        """Keeps a stop or a restart from hiding a crash."""
+        if not expected and self.process is not None and self.process.returncode in CRASH_CODES:
+            self.cluster.crashes.add(f"{self} crashed with {signal.Signals(-self.process.returncode).name}")
+
+    def _stop(self, number, seconds):
+        expected, self.expected_to_end = self.expected_to_end, True
+        self.process.send_signal(number)
+        code = self.process.wait(timeout=seconds)
+        self.record_crash(expected)
+        return code
+
     def kill(self):
         """kill -9. Returns the time just before the signal."""
-        self.expected_to_end = True
         at = time.monotonic()
-        self.process.send_signal(signal.SIGKILL)
-        self.process.wait(timeout=20)
+        self._stop(signal.SIGKILL, 20)
         return at
 
     def terminate(self, seconds=10):
         """SIGTERM. Returns the exit code."""
-        self.expected_to_end = True
-        self.process.send_signal(signal.SIGTERM)
-        return self.process.wait(timeout=patience(seconds))
+        return self._stop(signal.SIGTERM, patience(seconds))
 
     def pause(self):
         self.process.send_signal(signal.SIGSTOP)
@@ -307,6 +318,7 @@ class Cluster:
         self.password = password  # the password of the nodes, which the tests also use
         self.user = None  # if a test sets it, `password` is that of this user
         self.known_shard_id = None
+        self.crashes = set()  # of processes that have since been stopped or replaced
         self.probe = ("GET", "leader-probe")  # a read that a leader answers once it serves
         if home is None:
             root = os.environ.get("RAFTKV_TEST_DIR", os.path.join(BUILD_DIR, "integration"))
@@ -365,12 +377,14 @@ class Cluster:
         return self
 
     def __exit__(self, kind, *_):
-        crashed = [node for node in self.nodes if not node.alive() and not node.expected_to_end]
+        ended = [node for node in self.nodes if not node.alive() and not node.expected_to_end]
         reported = [node for node in self.nodes if node.sanitizer_report()]
-        self.close(keep=kind not in (None, KeyboardInterrupt) or bool(crashed or reported))
+        self.close(keep=kind not in (None, KeyboardInterrupt) or bool(ended or self.crashes or reported))
         if kind is None:
-            if crashed:
-                raise AssertionError(f"{crashed} ended by themselves, exit code {crashed[0].process.returncode}")
+            if ended:
+                raise AssertionError(f"{ended} ended by themselves, exit code {ended[0].process.returncode}")
+            if self.crashes:
+                raise AssertionError("; ".join(sorted(self.crashes)))
             if reported:
                 raise AssertionError(f"a sanitizer reported on {reported}:\n{reported[0].sanitizer_report()}")
 
@@ -406,6 +420,7 @@ class Cluster:
         for node in self.nodes:
             if node.process is not None:
                 node.process.wait(timeout=20)
+                node.record_crash(node.expected_to_end)
 
     def close(self, keep=False):
         Cluster._live.discard(self)

@@ -1,6 +1,7 @@
 """scripts/test.sh selects the right cases, and its summary is true."""
 
 import re
+import signal
 import subprocess
 import sys
 import tempfile
@@ -10,7 +11,7 @@ from pathlib import Path
 from scripts.dev.run_tests import Run, parse_arguments
 from scripts.dev.select_tests import TESTS, Selection
 from scripts.dev.summary import LINES_MAX, Summary
-from tests.harness.cluster import ROOT, until
+from tests.harness.cluster import ROOT, Cluster, until
 from tests.harness.pages import section_of
 from tests.harness.tiers import tier_of, tiers_in
 from tests.harness.wire import ErrorReply
@@ -113,6 +114,36 @@ class Selecting(unittest.TestCase):
         command = [sys.executable, "-m", "pytest", *files, "--collect-only", "--quiet", "--tier=quick", "--tier=ci"]
         self.assertTrue(named)
         self.assertEqual(named - set(re.findall(r"::(test_\w+)", subprocess.check_output(command, cwd=ROOT, text=True))), set())
+
+
+class Crashes(unittest.TestCase):
+    def crash_and(self, go_on, expected=False):
+        """A shell stands in for a server that crashes when it is asked to stop."""
+        cluster = Cluster(1, home=self.enterContext(tempfile.TemporaryDirectory()))
+        (node,) = cluster.nodes
+        node.arguments = lambda: ["sh", "-c", "ulimit -c 0; trap 'kill -SEGV $$' TERM; echo ready; while :; do sleep 0.05; done"]
+        until(node.start().log_text, 20, "the trap is set")
+        node.expected_to_end = expected
+        go_on(node)
+        node.start()
+        cluster.__exit__(None)
+
+    @staticmethod
+    def crash(node):
+        node.process.send_signal(signal.SIGTERM)
+        node.process.wait()
+        return node
+
+    def test_neither_a_stop_nor_a_restart_hides_a_crash(self):
+        for name, go_on in {
+            "start": self.crash,
+            "kill": lambda node: self.crash(node).kill(),
+            "kill_all": lambda node: self.crash(node).cluster.kill_all(),
+            "during the shutdown": lambda node: node.terminate(),
+        }.items():
+            with self.subTest(name):
+                self.assertRaisesRegex(AssertionError, "n1.* crashed with SIGSEGV", self.crash_and, go_on)
+                self.crash_and(go_on, expected=True)
 
 
 class ErrorReplies(unittest.TestCase):

@@ -58,9 +58,9 @@ class PoisonCommandRecovery(unittest.TestCase):
 
         def look():
             for node in nodes:
-                if not node.alive():
-                    node.start()
                 node.expected_to_end = True
+                if not node.alive():
+                    node.start().expected_to_end = True
             return condition()
 
         return until(look, 90, what, pause=0.2)
