@@ -84,7 +84,7 @@ def run(flags, loads="", rounds=40, round_trip_ms=30, baseline=None):
     """How many round trips between the nodes a client waits for.
 
     Three nodes are connected by a proxy that delays their traffic, and the clients are next to the leader. Build the
-    proxy first: scripts/build.sh release chaos_proxy."""
+    tools first: scripts/build.sh release chaos_proxy chaos_disk."""
     selected = chosen(LOADS, loads)
     programs = {"RaftKV": None} | ({"baseline": baseline} if baseline else {})
     columns = [measure(program, flags, selected, rounds, round_trip_ms) for program in programs.values()]

@@ -45,7 +45,7 @@ while (($#)); do
 done
 if [[ -z "${RAFTKV_BUILD_DIR:-}" && "${RAFTKV_SKIP_BUILD:-0}" != 1 ]]; then
   "$ROOT/scripts/bootstrap.sh" build run test ci
-  "$ROOT/scripts/build.sh" "$preset" raftkv-{server,server-next,cli,cli-next,check} chaos_{proxy,router,client,clock,redirect}
+  "$ROOT/scripts/build.sh" "$preset" raftkv-{server,server-next,cli,cli-next,check} chaos_{proxy,router,client,clock,disk,redirect}
 fi
 if [[ "$preset" == tsan ]]; then
   : "${RAFTKV_BUILD_DIR:=$ROOT/build-tsan}"

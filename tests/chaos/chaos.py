@@ -14,7 +14,7 @@ import sys
 import time
 import traceback
 
-from tests.chaos.chaos_cluster import BUILD_DIR, CLI, CLIENT, CLOCK, SERVER, TIME_FACTOR, ChaosCluster, Proxy, Router, can_mount
+from tests.chaos.chaos_cluster import BUILD_DIR, CLI, CLIENT, SERVER, TIME_FACTOR, ChaosCluster, Proxy, Router, can_mount
 from tests.chaos.checks import ClockShifts, Problems, check_all, kind_of, longest_write_gap
 from tests.chaos.clients import Load
 from tests.chaos.faults import Arena, Clock, Disk, Kill, Partition, Pause, Rolling, Slow, SlowDisk, Transfer
@@ -86,7 +86,7 @@ class Run:
         if options.shards:
             return self.go_with_shards()
         disks = "disk" in options.faults and can_mount(self.folder) is None
-        clocks = "clock" in options.faults and os.path.exists(CLOCK) and not SANITIZED
+        clocks = "clock" in options.faults and not SANITIZED
         flags = [f"--shard_id={options.seed % 16**40:040x}", f"--digest_interval_s={DIGEST_INTERVAL_S}"]
         if options.eviction:  # the keys of the history are never evicted, and need more room in a longer run
             flags.append(f"--maxmemory={4 * STREAM_MIB + math.ceil(options.minutes)}mb")  # a stream may take a quarter

@@ -14,15 +14,19 @@ from tests.harness.wire import ConnectionLost, ErrorReply
 
 PROGRAMS = os.path.join(BUILD_DIR, "tests", "chaos")
 CLIENT = os.path.join(PROGRAMS, "chaos_client")
-CLOCK = os.path.join(PROGRAMS, "libchaos_clock.so")
-SLOW_DISK = os.path.join(PROGRAMS, "libchaos_disk.so")
 # AddressSanitizer would otherwise insist on being loaded first.
 ALLOW_PRELOAD = {"ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"}
-# Added to the environment of a client whose connections pass the proxy.
-REDIRECTED = {**ALLOW_PRELOAD, "LD_PRELOAD": os.path.join(PROGRAMS, "libchaos_redirect.so")}
 # A node refuses writes while less than 384 MB are free.
 DISK_BYTES = 704 << 20
 START_S = 90  # a restored node prepares its data directory twice, and the machine is busy
+
+
+def preloading(*targets):
+    """The variables that preload these libraries. The dynamic linker would ignore a missing one, and no fault would be injected."""
+    paths = [os.path.join(PROGRAMS, f"lib{target}.so") for target in targets]
+    for target, path in zip(targets, paths):
+        assert os.path.exists(path), f"{path} is missing; build the target {target}"
+    return {**ALLOW_PRELOAD, "LD_PRELOAD": ":".join(paths)}
 
 
 class Network:
@@ -88,7 +92,7 @@ class Proxy(Network):
     PROGRAM = os.path.join(PROGRAMS, "chaos_proxy")
 
     def listen(self, node_id, port, client_id=0):
-        """Returns the proxy's port. With `client_id`, that is for a client in the environment REDIRECTED."""
+        """Returns the proxy's port. With `client_id`, that is for a client that preloads chaos_redirect."""
         return int(self._ask(f"listen {node_id} {port} {client_id}").split()[1])
 
     def place(self, node):
@@ -170,8 +174,8 @@ class ChaosNode(Node):
             command = [word for word in command if not word.startswith("--cluster=")] + ["--join"]
         if self.namespace is not None:
             command.append("--protected_mode=false")  # its clients come from another network namespace
-        libraries = f"{SLOW_DISK}:{CLOCK}" if self.cluster.shifts_clocks else SLOW_DISK
-        environment = {**REDIRECTED, "LD_PRELOAD": libraries, "CHAOS_CLOCK_FILE": self.clock_path, "CHAOS_SYNC_FILE": self.sync_path}
+        libraries = ["chaos_disk", "chaos_clock"] if self.cluster.shifts_clocks else ["chaos_disk"]
+        environment = {**preloading(*libraries), "CHAOS_CLOCK_FILE": self.clock_path, "CHAOS_SYNC_FILE": self.sync_path}
         return ["/usr/bin/env", *(f"{name}={value}" for name, value in environment.items()), *command]
 
     def start(self):

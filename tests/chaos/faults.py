@@ -3,7 +3,7 @@ leader", "the third follower"). Which node that is, a fault finds out when it be
 
 import time
 
-from tests.chaos.chaos_cluster import CLOCK, ConnectionLost, ErrorReply, can_mount, until
+from tests.chaos.chaos_cluster import ConnectionLost, ErrorReply, can_mount, until
 from tests.harness.cluster import SANITIZED
 
 
@@ -344,9 +344,7 @@ class Clock(Fault):
 
     @classmethod
     def unavailable(cls, arena):
-        if SANITIZED:
-            return "a sanitized server does not bear the preloaded library that shifts its clock"
-        return None if arena.cluster.shifts_clocks else f"{CLOCK} is not built"
+        return "a sanitized server does not bear the preloaded library that shifts its clock" if SANITIZED else None
 
     @classmethod
     def draw(cls, source):

@@ -6,7 +6,7 @@ import subprocess
 import time
 import unittest
 
-from tests.chaos.chaos_cluster import CLI, HOST, REDIRECTED, Proxy
+from tests.chaos.chaos_cluster import CLI, HOST, Proxy, preloading
 
 
 class Peer:
@@ -73,7 +73,7 @@ class ProxyRules(unittest.TestCase):
         port = self.listener.getsockname()[1]
         self.proxy.listen(self.two.id, port, self.one.id)
         self.proxy.set(self.one, self.two, blocked=1)
-        client = subprocess.Popen([CLI, "get", "k", f"--nodes={HOST}:{port}"], env=os.environ | REDIRECTED, stderr=subprocess.DEVNULL)
+        client = subprocess.Popen([CLI, "get", "k", f"--nodes={HOST}:{port}"], env=os.environ | preloading("chaos_redirect"), stderr=subprocess.DEVNULL)
         self.addCleanup(client.wait)
         self.addCleanup(client.kill)
         self.listener.settimeout(30)

@@ -12,7 +12,7 @@ import subprocess
 import time
 
 from tests.chaos import login, schedule
-from tests.chaos.chaos_cluster import CLI, REDIRECTED, TIME_FACTOR, ChaosCluster, Proxy, die_with_parent, until
+from tests.chaos.chaos_cluster import CLI, TIME_FACTOR, ChaosCluster, Proxy, die_with_parent, preloading, until
 from tests.chaos.checks import kind_of, longest_write_gap
 from tests.chaos.clients import Load
 from tests.chaos.faults import Arena, Fault, Kill, Partition, Pause, Rolling, Slow, Transfer, between
@@ -98,7 +98,7 @@ class Operator:
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
-                env=os.environ | REDIRECTED | {"RAFTKV_USER": self.shards.user or "", "RAFTKV_PASSWORD": self.shards.password or ""},
+                env=os.environ | preloading("chaos_redirect") | {"RAFTKV_USER": self.shards.user or "", "RAFTKV_PASSWORD": self.shards.password or ""},
                 preexec_fn=die_with_parent,
             )
         return self.process

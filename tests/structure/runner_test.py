@@ -11,6 +11,7 @@ from pathlib import Path
 from scripts.dev.run_tests import Run, parse_arguments
 from scripts.dev.select_tests import TESTS, Selection
 from scripts.dev.summary import LINES_MAX, Summary
+from tests.chaos.chaos_cluster import preloading
 from tests.harness.cluster import ROOT, Cluster, until
 from tests.harness.pages import section_of
 from tests.harness.tiers import tier_of, tiers_in
@@ -144,6 +145,11 @@ class Crashes(unittest.TestCase):
             with self.subTest(name):
                 self.assertRaisesRegex(AssertionError, "n1.* crashed with SIGSEGV", self.crash_and, go_on)
                 self.crash_and(go_on, expected=True)
+
+
+class Preloading(unittest.TestCase):
+    def test_a_missing_library_is_an_error(self):
+        self.assertRaisesRegex(AssertionError, "build the target chaos_nothing", preloading, "chaos_nothing")
 
 
 class ErrorReplies(unittest.TestCase):

@@ -7,10 +7,10 @@ import unittest
 
 import pytest
 
+from tests.chaos.chaos_cluster import preloading
 from tests.harness.archiver import offline
-from tests.harness.cluster import BUILD_DIR, ONE_LEADER, SANITIZED, Cluster, Node, until
+from tests.harness.cluster import ONE_LEADER, SANITIZED, Cluster, Node, until
 
-CLOCK = os.path.join(BUILD_DIR, "tests", "chaos", "libchaos_clock.so")
 DAY_S = 86400
 
 
@@ -21,8 +21,8 @@ class NodeWithClock(Node):
             file.write(struct.pack("q", ahead_s * 1_000_000))
 
     def arguments(self):
-        clock = [f"LD_PRELOAD={CLOCK}", f"CHAOS_CLOCK_FILE={os.path.join(self.home, 'clock')}"]
-        return ["/usr/bin/env", *clock, *super().arguments()]
+        environment = {**preloading("chaos_clock"), "CHAOS_CLOCK_FILE": os.path.join(self.home, "clock")}
+        return ["/usr/bin/env", *(f"{name}={value}" for name, value in environment.items()), *super().arguments()]
 
 
 def cluster_with_clocks(*ahead_s):
