@@ -7,8 +7,11 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 TESTS = ROOT / "tests"
 SOURCE_FOLDERS = ("base", "client", "raft", "resp", "server", "storage")
 SUITE = re.compile(r"^(?:TYPED_)?TEST(?:_[FP])?\(\s*(\w+)", re.MULTILINE)
+CMAKE_LISTS = (TESTS / "CMakeLists.txt").read_text()
+# The entries of ctest that are not GoogleTest programs.
+PLAIN_TESTS = re.findall(r"add_test\(NAME (\S+)", CMAKE_LISTS)
 # The GoogleTest programs that are not named after their folder.
-PROGRAM_NAMES = dict(re.findall(r"raftkv_test\((\S+)[^)]*\bPROGRAM (\w+)", (TESTS / "CMakeLists.txt").read_text()))
+PROGRAM_NAMES = dict(re.findall(r"raftkv_test\((\S+)[^)]*\bPROGRAM (\w+)", CMAKE_LISTS))
 # The names that select the tests of modules without a folder in tests/unit.
 TESTED_ELSEWHERE = {"client/backup": "backup", "server/restore": "backup", "storage/archive": "archive", "storage/log": "log_store"}
 # containers.sh and kubernetes.sh run these inside the platforms that they set up.

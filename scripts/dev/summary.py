@@ -3,17 +3,19 @@ only the end of a long log."""
 
 import xml.etree.ElementTree as ElementTree
 
+from scripts.dev.select_tests import PLAIN_TESTS
+
 LINES_MAX = 16  # of one failure
 # Begins the reason for a skip that is due to the configuration, such as a sanitizer. Any other skip is a missing prerequisite.
 NOT_APPLICABLE = "not applicable: "
 
 
 def cases_in(report):
-    """Empty if the program ended before it had written its report."""
+    """None if the program ended before it had written its report."""
     try:
         return list(ElementTree.parse(report).iter("testcase"))
     except (FileNotFoundError, ElementTree.ParseError):
-        return []
+        return None
 
 
 def shorten(text):
@@ -32,7 +34,10 @@ class Summary:
     def add_report(self, report, runner, problem=None):
         """Counts the cases of GoogleTest or pytest. `problem` describes a failure of the program itself, which counts unless
         a failed case explains it."""
-        for case in cases_in(report):
+        cases = cases_in(report)
+        if cases is None and problem is None:
+            problem = "exited without writing its report"
+        for case in cases or ():
             name = f"{case.get('classname')}.{case.get('name')}".lstrip(".")
             if failures := case.findall("failure") + case.findall("error"):
                 self.failed.append((name, "\n".join(failure.text or "" for failure in failures)))
@@ -47,11 +52,12 @@ class Summary:
     def add_ctest(self, report, exit_code):
         """The reports of the GoogleTest programs are beside that of ctest. Any other program counts as one case."""
         before = len(self.failed)
-        for entry in cases_in(report):
+        for entry in cases_in(report) or ():
             name, passed = entry.get("name"), entry.get("status") == "run"
-            cases = report.parent / f"{name}.xml"
-            self.add_report(cases, name, None if passed else entry.findtext("system-out", ""))
-            self.passed += passed and not cases.exists()
+            if passed and name in PLAIN_TESTS:
+                self.passed += 1
+            else:
+                self.add_report(report.parent / f"{name}.xml", name, None if passed else entry.findtext("system-out", ""))
         if exit_code != 0 and len(self.failed) == before:
             self.failed.append(("ctest", f"exit code {exit_code}"))
 

@@ -38,25 +38,37 @@ class Shared(unittest.TestCase):
     def test_cleanup_fails(self): self.addClassCleanup(self.fail, "a node crashed")
 """
 
+EXITS = """
+import os, unittest
+
+class Sample(unittest.TestCase):
+    def test_exits(self): os._exit(0)
+    def test_passes(self): pass
+"""
+
 
 class Summaries(unittest.TestCase):
     def setUp(self):
         self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
 
-    def of_ctest(self, cases, status="run", output="", strict=False):
+    def of_ctest(self, cases, status="run", output="", strict=False, name="raft"):
         """The summary for one GoogleTest program; `cases` is None if it wrote no report."""
         if cases is not None:
             (self.folder / "raft.xml").write_text(f"<testsuites>{cases}</testsuites>")
         report = self.folder / "ctest.xml"
-        report.write_text(f'<testsuite><testcase name="raft" status="{status}"><system-out>{output}</system-out></testcase></testsuite>')
+        report.write_text(f'<testsuite><testcase name="{name}" status="{status}"><system-out>{output}</system-out></testcase></testsuite>')
         summary = Summary(strict)
         summary.add_ctest(report, 0 if status == "run" else 8)
         return summary
 
-    def test_python_cases_are_counted_and_explained(self):
-        (sample := self.folder / "sample_test.py").write_text(SAMPLE)
+    def run_of(self, text):
+        (sample := self.folder / "sample_test.py").write_text(text)
         run = Run(parse_arguments(["--", "-c", str(TESTS / "pytest.ini"), "--noconftest", "-p", "tests.conftest"]), "release", Summary(False))
         run.selection.python_files = [sample]
+        return run
+
+    def test_python_cases_are_counted_and_explained(self):
+        run = self.run_of(SAMPLE)
         run.pytest("ci")
         text = str(run.summary)
         self.assertEqual((run.summary.passed, len(run.summary.failed + run.summary.skipped)), (2, 6), text)
@@ -78,6 +90,13 @@ class Summaries(unittest.TestCase):
 
     def test_a_program_can_fail_after_all_its_cases_have_passed(self):
         self.assertFalse(self.of_ctest("<testcase/>", "fail", "LeakSanitizer").succeeded())
+
+    def test_only_a_plain_program_may_exit_without_a_report(self):
+        self.assertIn("FAILED raft\n    exited without writing its report", str(self.of_ctest(None)))
+        self.assertTrue(self.of_ctest(None, name="sim/proxy").succeeded())
+        run = self.run_of(EXITS)
+        run.pytest("ci")
+        self.assertIn("FAILED pytest\n    exited without writing its report", str(run.summary))
 
     def test_a_run_without_cases_is_no_success(self):
         self.assertFalse(self.of_ctest("").succeeded())
