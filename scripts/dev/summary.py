@@ -44,8 +44,10 @@ class Summary:
                 problem = None
             elif (skipped := case.find("skipped")) is not None:
                 self._skip(name, skipped.get("message", "").strip().rpartition("\n")[2])  # GoogleTest's first line is the place
-            elif case.get("status") != "notrun":  # the disabled cases are the child processes of crash tests
+            elif case.get("status") != "notrun":
                 self.passed += 1
+            elif not case.get("classname").endswith("Child"):  # crash tests run those in child processes
+                self._skip(name, "the case is disabled")
         if problem is not None:
             self.failed.append((runner, problem))
 

@@ -80,8 +80,11 @@ class Summaries(unittest.TestCase):
         self.assertIn("left a process running\n    sleep 612", text)
 
     def test_a_failed_cpp_case_is_named_with_its_assertion(self):
-        cases = '<testcase/><testcase status="notrun"/><testcase classname="Log" name="IsCut"><failure>log.cc:7</failure></testcase>'
+        cases = '<testcase/><testcase classname="LogChild" status="notrun"/><testcase classname="Log" name="IsCut"><failure>log.cc:7</failure></testcase>'
         self.assertEqual(str(self.of_ctest(cases, "fail")), "FAILED Log.IsCut\n    log.cc:7\n1 passed, 1 failed, 0 skipped")
+
+    def test_a_disabled_cpp_case_is_listed(self):
+        self.assertIn("SKIPPED Log.DISABLED_IsCut", str(self.of_ctest('<testcase classname="Log" name="DISABLED_IsCut" status="notrun"/>')))
 
     def test_a_crash_shows_the_end_of_the_output(self):
         text = str(self.of_ctest(None, "fail", "noise\n" * 500 + "check failed"))
