@@ -93,7 +93,9 @@ class Run:
         if self.python_files(tier):
             print(f"== Tier {tier}: Python tests", flush=True)
             if tier != "timing":
-                self.pytest(tier, "-m", "not timing", "--dist=loadscope", f"--numprocesses={self.workers(tier)}")
+                # Elsewhere, --tier omits the timing cases, but keeps those that no tier would find, and fails them.
+                selection = ["-m", "not timing"] if tier == "long" else []
+                self.pytest(tier, *selection, "--dist=loadscope", f"--numprocesses={self.workers(tier)}")
             if tier in ("timing", "long"):
                 self.pytest(tier, "-m", "timing")
 

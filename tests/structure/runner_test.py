@@ -64,7 +64,7 @@ class Summaries(unittest.TestCase):
     def run_of(self, text):
         (sample := self.folder / "sample_test.py").write_text(text)
         run = Run(parse_arguments(["--", "-c", str(TESTS / "pytest.ini"), "--noconftest", "-p", "tests.conftest"]), "release", Summary(False))
-        run.selection.python_files = [sample]
+        run.selection.programs, run.selection.python_files = [], [sample]
         return run
 
     def test_python_cases_are_counted_and_explained(self):
@@ -78,6 +78,12 @@ class Summaries(unittest.TestCase):
         self.assertIn("as a method of a unittest.TestCase", text)
         self.assertIn("a node crashed", text)
         self.assertIn("left a process running\n    sleep 612", text)
+
+    def test_a_case_that_inherits_its_tier_is_not_lost(self):
+        (self.folder / "base_case.py").write_text("import pytest\nclass Base:\n    @pytest.mark.timing\n    def test_it(self): pass")
+        run = self.run_of("import base_case, unittest\nclass Sample(base_case.Base, unittest.TestCase): pass")
+        run.run_tier("ci")
+        self.assertIn("write pytest.mark.timing in its own file", str(run.summary))
 
     def test_a_failed_cpp_case_is_named_with_its_assertion(self):
         cases = '<testcase/><testcase classname="LogChild" status="notrun"/><testcase classname="Log" name="IsCut"><failure>log.cc:7</failure></testcase>'
