@@ -95,7 +95,8 @@ class Run:
             if tier != "timing":
                 # Elsewhere, --tier omits the timing cases, but keeps those that no tier would find, and fails them.
                 selection = ["-m", "not timing"] if tier == "long" else []
-                self.pytest(tier, *selection, "--dist=loadscope", f"--numprocesses={self.workers(tier)}")
+                # A replacement for a crashed worker would run the same case again.
+                self.pytest(tier, *selection, "--dist=loadscope", "--max-worker-restart=0", f"--numprocesses={self.workers(tier)}")
             if tier in ("timing", "long"):
                 self.pytest(tier, "-m", "timing")
 

@@ -79,6 +79,11 @@ class Summaries(unittest.TestCase):
         self.assertIn("a node crashed", text)
         self.assertIn("left a process running\n    sleep 612", text)
 
+    def test_a_case_that_ends_its_worker_fails_once(self):
+        run = self.run_of(EXITS + "class Other(unittest.TestCase):\n    def test_passes(self): pass")
+        run.run_tier("ci")
+        self.assertRegex(str(run.summary), r"(?s)crashed while running \S*test_exits.* 1 failed")
+
     def test_a_case_that_inherits_its_tier_is_not_lost(self):
         (self.folder / "base_case.py").write_text("import pytest\nclass Base:\n    @pytest.mark.timing\n    def test_it(self): pass")
         run = self.run_of("import base_case, unittest\nclass Sample(base_case.Base, unittest.TestCase): pass")
