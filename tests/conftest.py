@@ -5,6 +5,8 @@ import contextlib
 import functools
 import multiprocessing
 import os
+import threading
+import traceback
 import unittest
 from unittest import mock
 
@@ -127,10 +129,11 @@ def run_in_own_network(item):
         die_with_parent()
         if not enter_own_network():
             return sender.send(("skip", "this user cannot create a network namespace"))
-        result = unittest.TestResult()
+        result, in_threads = unittest.TestResult(), []
+        threading.excepthook = lambda raised: in_threads.extend(traceback.format_exception(raised.exc_value))
         unittest.TestSuite([item.cls(item.name)]).run(result)
-        if not result.wasSuccessful():
-            return sender.send(("fail", "\n".join(text for _, text in result.errors + result.failures)))
+        if in_threads or not result.wasSuccessful():
+            return sender.send(("fail", "\n".join(in_threads + [text for _, text in result.errors + result.failures])))
         sender.send(("skip", result.skipped[0][1]) if result.skipped else ("pass", ""))
 
     receiver, sender = multiprocessing.Pipe(duplex=False)

@@ -18,7 +18,7 @@ from tests.harness.tiers import tier_of, tiers_in
 from tests.harness.wire import ErrorReply
 
 SAMPLE = """
-import subprocess, unittest
+import subprocess, threading, unittest
 from pytest import mark
 
 class Sample(unittest.TestCase):
@@ -31,6 +31,10 @@ class Sample(unittest.TestCase):
                 self.assertNotEqual(number, 1)
     @mark.own_network
     def test_fails_in_a_namespace(self): self.fail("inside")
+    @mark.own_network
+    def test_a_thread_fails_in_a_namespace(self):
+        (thread := threading.Thread(target=self.fail, args=["in a thread"])).start()
+        thread.join()
 
 def test_function(): pass
 
@@ -71,10 +75,11 @@ class Summaries(unittest.TestCase):
         run = self.run_of(SAMPLE)
         run.pytest("ci")
         text = str(run.summary)
-        self.assertEqual((run.summary.passed, len(run.summary.failed + run.summary.skipped)), (2, 6), text)
+        self.assertEqual((run.summary.passed, len(run.summary.failed + run.summary.skipped)), (2, 7), text)
         self.assertRegex(text, "SKIPPED .*test_lacks_a_program: no frobnicator")
         self.assertRegex(text, r"(?s)FAILED \S*test_fails\n.*1 == 1.*'number': 1")
         self.assertRegex(text, "AssertionError: inside|cannot create a network namespace")
+        self.assertRegex(text, "AssertionError: in a thread|cannot create a network namespace")
         self.assertIn("as a method of a unittest.TestCase", text)
         self.assertIn("a node crashed", text)
         self.assertIn("left a process running\n    sleep 612", text)
