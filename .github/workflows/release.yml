@@ -26,7 +26,11 @@ jobs:
       - uses: actions/checkout@v4
       - run: git config --global --add safe.directory "$PWD"
       - run: scripts/dev/release.sh "$GITHUB_REF_NAME" packages
-      - run: scripts/test.sh --quick --ci --pgo
+      - name: Install micromamba, which the tests with Helm need
+        uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: RAFTKV_REQUIRE_PREREQUISITES=1 scripts/test.sh --quick --ci --pgo
       - name: Build and test the tarball
         if: matrix.debian == 13
         run: |

@@ -112,10 +112,8 @@ def all_checks():
     for version, commit in releases.items():
         yield Check(f"upgrade-{version}", f"scripts/dev/upgrade.sh --from {commit} --minutes 10 --shards --secure --backup", for_upgrade)
     yield Check("upgrade-sidecar", "scripts/dev/upgrade.sh --sidecar --secure --minutes 5", for_upgrade)
-    rollback = "RAFTKV_BUILD_DIR=$PWD/build /usr/bin/python3 -B -m pytest tests/integration/storage/every_file_test.py::Rollback"
-    rollback += " tests/integration/operations/redis_files_test.py::Dumps::test_the_previous_release_accepts_a_report_with_a_dump_problem"
-    yield Check("rollback", "scripts/build.sh release raftkv-server raftkv-cli && " + with_old_server(next(iter(releases)), rollback),
-                ("the Git history",))
+    rollback = "scripts/test.sh --long storage/every_file operations/redis_files -- -k 'Rollback or previous_release'"
+    yield Check("rollback", with_old_server(next(iter(releases)), rollback), for_upgrade)
 
     yield Check("redis-suite", "scripts/dev/redis_suite.sh", ("Debian",))
     yield Check("redis-suite-sidecar", "scripts/dev/redis_suite.sh --sidecar", ("Debian",))

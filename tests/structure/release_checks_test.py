@@ -26,6 +26,7 @@ class TheList(unittest.TestCase):
         for check in all_checks():
             self.assertLessEqual(set(check.needs), set(PROBES))
             command = f"{check.command_for('full')} && {check.command_for('short')}"
+            self.assertNotIn("pytest", command, "only scripts/test.sh fails a case that lacks a prerequisite")
             for path in re.findall(r"[\w/]+\.(?:sh|py)\b", command):
                 self.assertTrue((ROOT / path).exists(), path)
             # upgrade.sh passes its flags on to chaos.sh.
