@@ -5,6 +5,8 @@ import resource
 import tempfile
 import unittest
 
+import pytest
+
 from tests.harness.cluster import ONE_LEADER, SANITIZED, Cluster, die_with_parent, until
 from tests.harness.wire import ErrorReply
 
@@ -13,6 +15,14 @@ OUT_OF_MEMORY = "OOM command not allowed when used memory > 'maxmemory'."
 
 
 class Memory(unittest.TestCase):
+    @pytest.mark.quick
+    def test_a_script_that_needs_too_much_memory_is_rolled_back(self):
+        script = "redis.call('SET', 'kept', 'new') for i = 1, 100 do redis.call('SETRANGE', i, 1000000, 'x') end"
+        with Cluster(1, ["--maxmemory=20mb"]) as cluster:
+            self.assertEqual(cluster.call("SET", "kept", "old"), "OK")
+            self.assertRegex(str(cluster.call("EVAL", script, 0)), "OOM .*")
+            self.assertEqual([cluster.call("GET", "kept"), cluster.call("DBSIZE")], [b"old", 1])
+
     def test_a_few_small_requests_can_not_fill_the_memory_of_all_nodes(self):
         with Cluster(nodes=3, flags=[*ONE_LEADER, "--maxmemory=40mb"]) as cluster:
             with cluster.wait_leader().connect() as leader:

@@ -72,6 +72,12 @@ class OneNode(ChangesTestCase):
         self.assertEqual(list(streams_of(self.cluster)), ["changes"])
 
     @pytest.mark.quick
+    def test_an_expiry_is_recorded_although_no_client_reads_the_key(self):
+        self.assertEqual(self.cluster.call("SET", "order:1", "v", "PX", 1), "OK")
+        until(lambda: events_of(self.cluster)[-1]["op"] == "expired", 20, "the expiry is recorded")
+        self.assertEqual([(event["op"], event["key"]) for event in events_of(self.cluster)[-2:]], [("put", "order:1"), ("expired", "order:1")])
+
+    @pytest.mark.quick
     def test_follow_resumes_after_an_id_and_ends_only_at_the_final_end(self):
         self.changes("delete", "changes")
         self.changes("create", "changes")

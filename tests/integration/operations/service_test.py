@@ -13,6 +13,8 @@ import tempfile
 import unittest
 from pathlib import Path
 
+import pytest
+
 from tests.harness.certificates import Authority
 from tests.harness.cluster import BUILD_DIR, CLI, HOST, ROOT, SERVER, die_with_parent, free_port_base, patience, until
 from tests.harness.wire import Connection
@@ -163,6 +165,7 @@ class Service(WithFolder):
         self.assertEqual(refused.returncode, 1)
         self.assertIn("The previous passwords remain in effect", refused.stderr)
 
+    @pytest.mark.quick
     def test_check_config_reads_the_files_and_touches_nothing(self):
         self.enterContext(socket.create_server((HOST, self.port)))
         for line, code, words in (
