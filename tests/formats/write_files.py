@@ -213,7 +213,8 @@ def write_poisoned_directory(out):
         run(cluster, "SETRANGE ballast 2000000 x", POISON)
         node.kill()
         while not (advice := re.search(r"--skip_command=[\d:]+", node.log_tail(1000))):
-            node.start().process.wait(60)
+            node.start().expected_to_end = True
+            node.process.wait(60)
         node.flags.append(advice.group())
         cluster.start()
         run(cluster, "SET after 1")
