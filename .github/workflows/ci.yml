@@ -10,8 +10,10 @@ jobs:
     container:
       image: debian:13
       # Tests mount small disks, and keep data in /dev/shm, which has 64 MB by default.
-      options: --privileged --shm-size=4g
+      options: --privileged --cgroupns=host --shm-size=4g
     timeout-minutes: 90
+    env:
+      RAFTKV_CGROUP: /sys/fs/cgroup/raftkv
     steps:
       - name: Install git, which the checkout needs
         run: apt-get update -qq && apt-get install -qq -y --no-install-recommends git ca-certificates
@@ -20,6 +22,8 @@ jobs:
         uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      - name: Create a control group in which tests can limit memory
+        run: mkdir "$RAFTKV_CGROUP" && echo +memory >"$RAFTKV_CGROUP/cgroup.subtree_control"
       - uses: actions/cache@v4
         with:
           path: .cache/ccache

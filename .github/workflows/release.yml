@@ -18,8 +18,10 @@ jobs:
     container:
       image: debian:${{ matrix.debian }}
       # Tests mount small disks, and keep data in /dev/shm, which has 64 MB by default.
-      options: --privileged --shm-size=4g
+      options: --privileged --cgroupns=host --shm-size=4g
     timeout-minutes: 120
+    env:
+      RAFTKV_CGROUP: /sys/fs/cgroup/raftkv
     steps:
       - name: Install git, which the checkout needs
         run: apt-get update -qq && apt-get install -qq -y --no-install-recommends git ca-certificates
@@ -30,6 +32,8 @@ jobs:
         uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      - name: Create a control group in which tests can limit memory
+        run: mkdir "$RAFTKV_CGROUP" && echo +memory >"$RAFTKV_CGROUP/cgroup.subtree_control"
       - run: RAFTKV_REQUIRE_PREREQUISITES=1 scripts/test.sh --quick --ci --pgo
       - name: Build and test the tarball
         if: matrix.debian == 13
