@@ -95,7 +95,7 @@ target_link_libraries(raftkv_sim_shards PUBLIC raftkv_sim raftkv_mover)
 raftkv_use_profile(raftkv_sim_shards plain)
 raftkv_unite(raftkv_sim_shards 15)
 raftkv_test(sim/test QUICK PROGRAM sim_test LINK raftkv_next_release raftkv_sim_shards
-  CI ClusterSim.AQuorumServes* NamedSim.UnderFaults* ShardSim.SlotsMove* ChangeSim.EachChange*
+  CI ClusterSim.AQuorumServes* ClusterSim.AScript* NamedSim.UnderFaults* ShardSim.SlotsMove* ChangeSim.EachChange*
   LONG ClusterSim.NothingIsLost* ClusterSim.TodaysSeeds* ShardSim.Many* ChangeSim.Many*)
 raftkv_module(sim_proxy DIRS sim/proxy LINK raftkv_sim raftkv_proxy_core)
 add_executable(raftkv-sim sim/tool/sim_main.cc)

@@ -150,8 +150,8 @@ void SimClient::issue_pipeline() {
   for (Step& step : playing_->next(world_.random())) {
     trace_.say("client {} to node {}: {}", number_, label(*node_), fmt::join(step.args, " "));
     requests.push_back({step.args, step.waits, step.before});
-    pending_.push_back(
-        {std::move(step), safety_[node_->shard() - 1]->committed(), ++commands_sent_});
+    pending_.push_back({std::move(step), safety_[node_->shard() - 1]->committed(), ++commands_sent_,
+                        node_->now_monotonic_us()});
   }
   in_next_turn([this, requests = std::move(requests)] { receive(requests); });
   world_.after(character_.patience_us, [this, patience = ++patience_] {
@@ -238,15 +238,18 @@ void SimClient::on_reply(const Reply& reply) {
                fmt::join(step.args, " "), to_text(reply));
   }
   const bool unknown = reply.text.starts_with("UNKNOWN ");
-  if (reply.is_error() && (!step.takes_errors || unknown || is_refusal(reply))) {
+  const bool timed_out = has_timed_out(command, reply);
+  const bool refused = timed_out || is_refusal(reply);
+  if (reply.is_error() && (!step.takes_errors || unknown || refused)) {
     const std::string code = reply.text.substr(0, reply.text.find(' '));
     if (step.may_fail && (code == "ERR" || code == "NOPERM" || code == "WRONGPASS"))
       return lose(step, false);
-    if (!unknown && !is_refusal(reply)) {
+    if (!unknown && !refused) {
       return fail_(fmt::format("{} gave an unexpected error: {}", step.args[0], reply.text));
     }
     if (reply.text.starts_with("UNKNOWN this command was not persisted")) ++totals_.stalled;
     if (reply.text.starts_with("OOM the change stream")) ++totals_.full_streams;
+    if (timed_out) ++totals_.timed_out;
     lose(step, unknown);
     if (!character_.stays_anywhere) follow(reply);
     return;
@@ -258,6 +261,12 @@ void SimClient::on_reply(const Reply& reply) {
   if (!character_.stays_anywhere && by_majority) ++totals_.confirmed;
   if (std::string wrong = stale(command, reply); !wrong.empty()) fail_(wrong);
   if (std::string wrong = step.replied(reply); !wrong.empty()) fail_(wrong);
+}
+
+// A script that yields can outlast the time limit if the main thread stalls before it resumes.
+bool SimClient::has_timed_out(const Pending& command, const Reply& reply) const {
+  return reply.is_error() && reply.text.starts_with("ERR the command was stopped because") &&
+         node_->now_monotonic_us() - command.sent_us >= node_->profile().options.main_busy_us;
 }
 
 std::string SimClient::stale(const Pending& command, const Reply& reply) const {

@@ -26,7 +26,8 @@ class SimClient final : public server::SessionOwner {
     uint64_t acknowledged = 0;
     uint64_t confirmed = 0;  // of these, by a leader that a majority follows
     uint64_t unknown = 0;
-    uint64_t stalled = 0;  // of these, because a commit took too long
+    uint64_t stalled = 0;    // of these, because a commit took too long
+    uint64_t timed_out = 0;  // of the refused, at the time limit of a command
     uint64_t refused = 0;
     uint64_t full_streams = 0;  // of these, by a change stream with KEEP
   };
@@ -98,9 +99,11 @@ class SimClient final : public server::SessionOwner {
 
   struct Pending {
     Step step;
-    raft::Index committed = 0;  // the last committed entry when the command was sent
-    uint64_t number = 0;        // among the commands of its connection, from 1
+    raft::Index committed = 0;      // the last committed entry when the command was sent
+    uint64_t number = 0;            // among the commands of its connection, from 1
+    raft::MonotonicUs sent_us = 0;  // on the node's clock
   };
+  bool has_timed_out(const Pending& command, const Reply& reply) const;
   // Compares places in the log, not values. So a stale read is found even if nobody has written to
   // its key.
   std::string stale(const Pending& command, const Reply& reply) const;

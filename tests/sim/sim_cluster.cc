@@ -464,6 +464,7 @@ void SimCluster::sum_up() {
     totals_.refused += client->totals().refused;
     totals_.full_streams += client->totals().full_streams;
     totals_.stalled += client->totals().stalled;
+    totals_.timed_out += client->totals().timed_out;
   }
   if (applications_) {
     totals_.large_reads = applications_->large_reads();

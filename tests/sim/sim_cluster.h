@@ -52,7 +52,8 @@ class SimCluster {
     // What clients did and got.
     uint64_t acknowledged = 0;
     uint64_t unknown = 0;
-    uint64_t stalled = 0;  // of the unknown: undone by a leader that stayed the leader
+    uint64_t stalled = 0;    // of the unknown: undone by a leader that stayed the leader
+    uint64_t timed_out = 0;  // of the refused: rolled back at the time limit
     uint64_t refused = 0;
     uint64_t once_retries = 0;     // commands in sessions that were sent again
     uint64_t once_duplicates = 0;  // of these, commands that had been executed before

@@ -21,6 +21,7 @@ constexpr Count kClients[] = {
     {&Totals::unknown, "of unknown outcome"},
     {&Totals::stalled, "after a stalled commit"},
     {&Totals::refused, "refused"},
+    {&Totals::timed_out, "at the time limit"},
     {&Totals::once_retries, "retries in sessions"},
     {&Totals::once_duplicates, "answered from what was kept"},
     {&Totals::judged, "operations judged as a history"},

@@ -149,6 +149,23 @@ TEST(ClusterSim, AQuorumServesUnderPersistentFaults) {
     EXPECT_GT(faults, 5u);
 }
 
+TEST(ClusterSim, AScriptThatOutlastsAStallOfTheMainThreadHasNoEffect) {
+  Profile profile;
+  profile.nodes = 1;
+  profile.clients = 12;
+  profile.duration_us = 100'000'000;
+  profile.node.absences = 0.1;
+  profile.node.options.main_busy_us = 500'000;
+  profile.node.options.script_slice_us = 1;
+  SimCluster::Totals sum;
+  for (uint64_t seed = 1; seed <= 10; ++seed) {
+    SimCluster cluster(seed, profile);
+    ASSERT_EQ(cluster.run(), "") << "seed " << seed;
+    add(sum, cluster.totals());
+  }
+  EXPECT_GT(sum.timed_out, 0u);
+}
+
 // New seeds each day, far from the fixed ones and from those of other days.
 TEST(ClusterSim, TodaysSeedsHoldAsWell) {
   const uint64_t day = from_environment("RAFTKV_SIM_DAY", today());
