@@ -6,12 +6,14 @@ const {Server} = require('socket.io');
 const {io: connect} = require('socket.io-client');
 const {assert, until} = require('./scenario');
 
-async function startServer(adapter, options) {
+// `subscribed` waits until Redis has confirmed the subscriptions that the adapter has requested.
+async function startServer(adapter, options, subscribed = async () => {}) {
   const server = new Server({adapter, ...options});
   server.listen(0, {host: '127.0.0.1'});
   await once(server.httpServer, 'listening');
-  server.on('connection', (socket) => socket.on('join', (room, reply) => {
+  server.on('connection', (socket) => socket.on('join', async (room, reply) => {
     socket.join(room);
+    await subscribed();
     reply();
   }));
   return server;

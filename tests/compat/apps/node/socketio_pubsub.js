@@ -26,7 +26,10 @@ function connected() {
 }
 
 async function startServers(create) {
-  const start = () => startServer(create(connected(), connected(), {requestsTimeout: 20000}));
+  // The sharded adapter subscribes to a room without awaiting the reply, so a message that is sent on
+  // another connection could overtake the subscription.
+  const start = (subscriber = connected()) =>
+    startServer(create(connected(), subscriber, {requestsTimeout: 20000}), {}, () => subscriber.ping());
   return [await start(), await start()];
 }
 
