@@ -191,8 +191,13 @@ info_field() { info_section "$1" raft | sed -n "s/^$2://p"; }
 node_serves() { node_answers "$1" && node_knows_leader "$1" && [[ "$(info_section "$1" persistence)" == *$'\nloading:0'* ]]; }
 
 # io_progress PID: prints how much the process has read and written, in units so large that heartbeats and polling
-# hardly count.
-io_progress() { awk '/^[rw]char:/ { print int($2 / 2 ^ 24) }' "/proc/$1/io" 2>/dev/null || true; }
+# hardly count. The threads that maintain the log are omitted, because they keep working if the main thread hangs.
+io_progress() {
+  local thread
+  for thread in "/proc/$1/task/"*; do
+    grep -qE '^(standby|log-|rocksdb)' "$thread/comm" || awk '/^[rw]char:/ { print int($2 / 2 ^ 24) }' "$thread/io" || true
+  done 2>/dev/null
+}
 
 # node_progress PID PORT [GOAL]: prints something that changes while the node loads its data, or applies the entries
 # up to the index GOAL. Following the writes of clients beyond that index is not progress.

@@ -60,6 +60,23 @@ class ShellWait(unittest.TestCase):
         self.assertEqual(shell("bash", self.SCRIPT, STALLS_AT=120).stdout, "1 180\n")
 
 
+class HungNode(unittest.TestCase):
+    def test_the_growth_of_its_log_is_no_progress(self):
+        with Cluster(2, flags=["--main_thread_stall_ms=600000"]) as cluster:
+            leader, (follower,) = cluster.wait_leader(), cluster.followers()
+            pid = follower.process.pid
+
+            def progress():
+                return sum(map(int, shell("bash", f"source '{SCRIPTS}/lib.sh'; io_progress {pid}").stdout.split()))
+
+            with background("strace", "-p", str(pid), *hang("epoll_wait,epoll_pwait")):
+                until(lambda: Path(f"/proc/{pid}/stat").read_text().split()[2] == "t", 30, "the main thread hangs")
+                before = progress()
+                for _ in range(20):
+                    self.assertEqual(leader.call("SET", "k", os.urandom(1 << 20)), "OK")
+                self.assertEqual(progress(), before)
+
+
 class PreStopHook(unittest.TestCase):
     """The chart's hook runs in pod kv-0, on a simulated clock. The pods in $LOADING become ready after 3000 s."""
 
@@ -67,19 +84,20 @@ class PreStopHook(unittest.TestCase):
         clock=0
         cat() { :; }
         date() { echo "$clock"; }
-        sleep() { clock=$((clock + 300)); }
-        probe() { if [ "$2" = /livez ]; then [ "$FAILED" != name ] || [ "$1" = "$POD_NAME" ]; else readyz "$@"; fi; }
+        sleep() { clock=$((clock + STEP)); }
+        probe() { { [ "$1" = "$POD_NAME" ] || [ $(($NO_DNS)) = 0 ]; } && { [ "$2" = /livez ] || readyz "$@"; }; }
         readyz() { ! in_list "$1" "$LOADING" || [ "$clock" -ge 3000 ] || [ "$2" = "/readyz?exclude=$FAILED" ]; }
         info_of() {
           if in_list "$1" "$LOADING"; then eval "printf '%s\\n' $INFO"; else printf '%s\\n' raft_first_index:50 "raft_applied_index:$clock"; fi
         }
     """
 
-    def delay_s(self, info, loading="kv-1", limit=21600, failed="loaded"):
+    def delay_s(self, info, loading="kv-1", limit=21600, failed="loaded", no_dns="0", step_s=300):
         common, stop = (Path(ROOT, "packaging/helm/raftkv/files", name).read_text() for name in ("common.sh", "stop.sh"))
         script = common + self.PODS + stop.replace("/proc/1/fd/1", os.devnull) + "date"
         limits = {"QUORUM_WAIT_SECONDS": 600, **({"QUORUM_WAIT_MAX_SECONDS": limit} if limit else {})}
-        result = shell("sh", script, RELEASE="kv", POD_NAME="kv-0", REPLICAS=3, INFO=info, LOADING=loading, FAILED=failed, **limits)
+        pods = {"INFO": info, "LOADING": loading, "FAILED": failed, "NO_DNS": no_dns}
+        result = shell("sh", script, RELEASE="kv", POD_NAME="kv-0", REPLICAS=3, STEP=step_s, **pods, **limits)
         self.assertEqual(result.stderr, "")
         return int(result.stdout)
 
@@ -115,9 +133,13 @@ class PreStopHook(unittest.TestCase):
     def test_the_only_pod_with_data_stays(self):
         self.assertEqual(self.delay_s("loading_loaded_bytes:$clock", loading="kv-1 kv-2"), 3000)
 
-    def test_it_does_not_delay_an_uninstall(self):
+    def test_it_outlasts_a_short_dns_outage(self):
+        for outage in "clock < 20", "clock >= 40 && clock < 60":
+            self.assertEqual(self.delay_s("loading_loaded_bytes:$clock", limit=100, no_dns=outage, step_s=10), 100, outage)
+
+    def test_it_hardly_delays_an_uninstall(self):
         """Without the Service, a pod can resolve only its own name."""
-        self.assertEqual(self.delay_s("", loading="kv-1 kv-2", failed="name"), 0)
+        self.assertEqual(self.delay_s("", no_dns="1", step_s=10), 30)
 
     def test_a_pod_that_is_not_needed_stops_at_once(self):
         for loading in ("", "kv-0 kv-1"):

@@ -12,11 +12,13 @@ another_pod_answers() {
   return 1
 }
 
+# Pods that are loading still vote, so this one may be serving although no other is ready. Its own probe fails if the
+# quorum is lost anyway. A probe also fails during an election or a DNS outage, so only a lasting failure ends the wait.
+served_at=''
 quorum_needs_this_node() {
-  # Pods that are loading still vote, so this one may be serving although no other is ready. Its own probe fails if the
-  # quorum is lost anyway.
-  [ "$REPLICAS" -ge 3 ] && [ "$(count_ready "$POD_NAME")" -le $((REPLICAS / 2)) ] && probe "$POD_NAME" /readyz &&
-    another_pod_answers
+  [ "$REPLICAS" -ge 3 ] && [ "$(count_ready "$POD_NAME")" -le $((REPLICAS / 2)) ] || return 1
+  if probe "$POD_NAME" /readyz && { [ -z "$served_at" ] || another_pod_answers; }; then served_at="$(date +%s)"; fi
+  [ -n "$served_at" ] && [ $(($(date +%s) - served_at)) -lt 30 ]
 }
 
 # keeps_crashing POD INFO: has the pod restarted twice during this wait? It then repeats its load without completing it,
