@@ -98,7 +98,6 @@ Result<> Server::resolve_hosts() {
 Result<> Server::start() {
   start_timer_and_signals();
   RAFTKV_TRY(bind_ports());
-  const std::jthread responder = respond_while_loading();
   Result<> opened = open_data();
   if (!opened && !config_.unix_socket.empty()) ::unlink(config_.unix_socket.c_str());
   return opened;
@@ -125,12 +124,19 @@ std::jthread Server::respond_while_loading() {
   };
   // These phases are crash-safe. But a clean stop promises that Redis's files are current, and
   // after an earlier crash they are not.
-  const auto on_stop_signal = [must_save = has_log && config_.redis.keeps_files] {
-    LOG(INFO) << "received a stop signal during startup; "
+  const bool must_save = has_log && config_.redis.keeps_files;
+  const auto stop = [must_save](std::string_view request) {
+    LOG(INFO) << "received " << request << " during startup; "
               << (must_save ? "loading continues, so that Redis's files can be saved" : "exiting");
     if (must_save) return;
     flush_log_output();
     _exit(0);
+  };
+  // The members are not known yet, so a standalone port may stand for several nodes (one_node.h).
+  const bool is_single = !has_log && config_.redis.adopts_data;
+  const auto on_shutdown = [stop, must_save, is_single](std::string_view mode) {
+    const bool is_own_port = mode == kClusterMode || (mode == kStandaloneMode && is_single);
+    if (is_own_port && !must_save) stop("SHUTDOWN");
   };
   return start_loading_responder(
       {.ports = client_ports_.share_ports(),
@@ -142,11 +148,13 @@ std::jthread Server::respond_while_loading() {
        .run_id = run_id_,
        .begin_us = started_us_ + loading_reply_delay_us(),
        .on_tick = on_tick,
-       .on_stop_signal = on_stop_signal},
+       .on_stop_signal = [stop] { stop("a stop signal"); },
+       .on_shutdown = on_shutdown},
       meter);
 }
 
 Result<> Server::open_data() {
+  std::jthread responder = respond_while_loading();
   RAFTKV_TRY(bootstrap_.import_dump(
       storage_.load_meter(), std::bind_front(&SnapshotService::adopt, &storage_.snapshots())));
   std::optional<RedisFiles> redis_files;
@@ -166,6 +174,8 @@ Result<> Server::open_data() {
       has_import_under_default_limit(config_))
     declared_settings_.disable_eviction();
   RAFTKV_TRY(declared_settings_.start());
+  // The responder exits at a stop signal, which is no longer clean once Redis's files have changed.
+  responder = {};
   if (redis_files)
     persistence_.start_dumps(*std::move(redis_files), config_.redis.default_port_is_busy);
   return {};

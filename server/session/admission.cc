@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "base/shard/mover_frames.h"
 #include "base/text/reply_markers.h"
 #include "server/command/cluster/shard_command.h"
@@ -68,9 +70,14 @@ bool uses_pubsub_bus(const CommandSpec& spec) {
   return (spec.flags & kPubsub) != 0 && (is_publish(spec) || is_subscribe(spec));
 }
 
-// Probes use PING to find out whether a server is still loading.
-bool is_ping(const CommandSpec& spec) {
-  return spec.local != nullptr && (spec.flags & (kAllowSubscribed | kLoading)) == kAllowSubscribed;
+// True for the commands that need no data, but get LOADING nevertheless. Probes use PING to find
+// out whether a server is still loading. The slot map is a part of the replicated state, and a node
+// that has not loaded it would claim all slots or none.
+bool is_refused_while_loading(const CommandSpec& spec) {
+  constexpr std::string_view kNames[] = {"ping",           "bgsave",          "cluster|info",
+                                         "cluster|slots",  "cluster|shards",  "cluster|nodes",
+                                         "cluster|slaves", "cluster|replicas"};
+  return std::ranges::count(kNames, CommandTable::instance().full_name(spec)) != 0;
 }
 
 // Validates the command itself, regardless of the node's state. The result goes into `verdict`,
@@ -123,6 +130,12 @@ Verdict Admission::admit(const ClientState& client, Args args) const {
     redirect_to_leader(command_slot(spec, args), verdict);
     return verdict;
   }
+  // A shard channel may belong to another shard, whose subscribers would miss the messages.
+  if (uses_pubsub_bus(spec) && !client.standalone && replica_.dataset().is_rebuilding() &&
+      first_key_slot(spec, args)) {
+    verdict.error = kLoadingError;
+    return verdict;
+  }
   // RAFT.ONCE has the needs of the command that it wraps.
   verdict.needs = needs_of(
       *unwrap(spec, args).spec,
@@ -133,7 +146,8 @@ Verdict Admission::admit(const ClientState& client, Args args) const {
     verdict.needs |= kNeedsMemory;
   }
   if (verdict.needs == 0 && !is_queued(client, spec) && !is_publish(spec)) {
-    if (is_ping(spec) && replica_.dataset().is_rebuilding()) verdict.error = kLoadingError;
+    if (replica_.dataset().is_rebuilding() && is_refused_while_loading(spec))
+      verdict.error = kLoadingError;
     return verdict;
   }
   verdict.route = route(client, verdict.needs);

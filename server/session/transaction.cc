@@ -286,9 +286,10 @@ Execution Transaction::watch(const CommandSpec& spec, Args args) {
           const Gate gate{outcome.gate.batch, context_.requester.last_gate.round};
           context_.replies.add_text("+OK\r\n", {gate}, key_slot(keys.front()));
         });
-  } else if (Admission(context_.replica).busy() || executor.may_read()) {
-    // WATCH is allowed during a long script, and while writes can't commit. What those will change
-    // is unknown, so the watch counts as broken, and EXEC will fail.
+  } else if (Admission(context_.replica).busy() || executor.may_read() ||
+             context_.replica.dataset().loading()) {
+    // WATCH is allowed during a long script or a load, and while writes can't commit. What those
+    // will change is unknown, so the watch counts as broken, and EXEC will fail.
     context_.begin_session_command(spec);
     watch_keys([](const auto&) { return false; });
     watches_.set_broken();

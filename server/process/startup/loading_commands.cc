@@ -45,6 +45,7 @@ bool LoadingCommands::try_execute(Client& client, Args args, resp::ReplyWriter& 
   const std::string_view name = CommandTable::instance().full_name(*spec);
   if (name == "info") return info(client, args.subspan(1), reply);
   if (name == "hello") return hello(client, args, reply.buffer());
+  if (name == "shutdown") return shut_down(client, args);
   if (name == "auth") {
     const std::string_view user = args.size() == 3 ? args[1] : acl::kDefaultUser;
     if (args.size() > 3 || !log_in(client, user, args.back())) return false;
@@ -105,6 +106,15 @@ bool LoadingCommands::hello(Client& client, Args args, resp::ReplyBuffer& out) {
   reply.bulk("modules");
   reply_modules(reply);
   return true;
+}
+
+// As in Redis, a node that is loading saves nothing, whatever the options say.
+bool LoadingCommands::shut_down(const Client& client, Args args) const {
+  ArgReader in(args, 1);
+  while (in.option("SAVE") || in.option("NOSAVE") || in.option("NOW") || in.option("FORCE")) {
+  }
+  if (!in.more()) shutdown_(client.mode);
+  return false;
 }
 
 bool LoadingCommands::info(const Client& client, Args sections, resp::ReplyWriter& reply) const {

@@ -21,7 +21,6 @@
 #include "server/net/byte_stream.h"
 #include "server/net/shed_queue.h"
 #include "server/process/loop/system_clocks.h"
-#include "server/process/startup/loading_commands.h"
 #include "server/session/admission.h"
 
 namespace raftkv::server {
@@ -52,7 +51,7 @@ class LoadingConnection final : private ByteStream::Owner {
     if (client_.quits) return;
     input_.append(buffer_.data(), bytes);
     execute_requests();
-    if (output_.text().empty()) return;
+    if (output_.text().empty() || stream_.is_closing()) return;
     // Back-pressure limits the output to the replies for one buffer of requests.
     stream_.set_reading(false);
     const ByteStream::Piece piece = ByteStream::piece(output_.text());
@@ -69,6 +68,8 @@ class LoadingConnection final : private ByteStream::Owner {
         client_.quits = true;
         return;
       }
+      // A web page must not be able to send SHUTDOWN in the body of an HTTP request.
+      if (status == kRequest && begins_http_line(parser_.args()[0])) return close();
       if (status == kRequest) commands_.execute(client_, parser_.args(), output_);
       input_.erase(0, parser_.consumed());
     }
@@ -99,7 +100,8 @@ class LoadingResponder {
   LoadingResponder(LoadingResponderOptions& options, const LoadMeter& meter)
       : options_(options),
         meter_(meter),
-        commands_(options.accounts, options.protected_mode, meter, options.run_id) {}
+        commands_(options.accounts, options.protected_mode, meter, options.run_id,
+                  options.on_shutdown) {}
 
   void run(const std::stop_token& stop) {
     start_loop();

@@ -14,6 +14,7 @@
 #include "server/command/acl/accounts.h"
 #include "server/net/sockets.h"
 #include "server/net/tls_policy.h"
+#include "server/process/startup/loading_commands.h"
 #include "server/recovery/load_meter.h"
 
 namespace raftkv::server {
@@ -35,9 +36,10 @@ struct LoadingResponderOptions {
   bool protected_mode;
   bool certificate_names_user;
   std::string run_id;
-  uint64_t begin_us;                     // on the monotonic clock
-  std::function<void()> on_tick;         // called twice a second, in the responder's thread
-  std::function<void()> on_stop_signal;  // in that thread; the main loop gets the signal, too
+  uint64_t begin_us;                      // on the monotonic clock
+  std::function<void()> on_tick;          // called twice a second, in the responder's thread
+  std::function<void()> on_stop_signal;   // in that thread; the main loop gets the signal, too
+  LoadingCommands::Shutdown on_shutdown;  // in that thread
 };
 
 // The responder is passive until `begin_us`, and until `meter` shows that there is data to load.

@@ -3,6 +3,7 @@
 import contextlib
 import os
 import socket
+import sys
 import time
 import urllib.request
 from pathlib import Path
@@ -10,13 +11,13 @@ from unittest import mock
 
 import pytest
 
-from tests.chaos.chaos_cluster import ALLOW_PRELOAD, PROGRAMS
+from tests.chaos.chaos_cluster import preloading
 from tests.harness.certificates import Authority
 from tests.harness.cluster import HOST, Cluster, patience, until
 from tests.harness.in_folder import READY, InFolder, call
 from tests.harness.recover import run_recover
 from tests.harness.shards import ShardedCluster
-from tests.harness.wire import Connection, encode
+from tests.harness.wire import Connection, ConnectionLost, encode
 from tests.integration.operations.health_test import healthy
 
 LOADING = "LOADING Redis is loading the dataset in memory"
@@ -37,12 +38,17 @@ def persistence(**where):
     return {}
 
 
+def run_id():
+    (line,) = (line for line in call("INFO", "server").splitlines() if line.startswith(b"run_id:"))
+    return line
+
+
 @pytest.mark.own_network
 class Loading(InFolder):
     def setUp(self):
         super().setUp()
         self.rule = self.home / "blocked"
-        self.enterContext(mock.patch.dict(os.environ, ALLOW_PRELOAD, LD_PRELOAD=f"{PROGRAMS}/libchaos_read.so", CHAOS_READ_FILE=str(self.rule)))
+        self.enterContext(mock.patch.dict(os.environ, preloading("chaos_read"), CHAOS_READ_FILE=str(self.rule)))
 
     def block(self, path, offset=MIDWAY):
         self.rule.write_text(f"{path} {offset}")
@@ -102,10 +108,10 @@ class Loading(InFolder):
         self.block(file)
         node = self.start_and_check_loading(*words)
         self.wait_until_midway()
-        (run_id,) = (line for line in call("INFO", "server").splitlines() if line.startswith(b"run_id:"))
+        early = run_id()
         self.block("/snapshots/")  # the node must not need to read its own snapshot
         self.hear("READY")
-        self.assertIn(run_id, call("INFO", "server").splitlines(), "the Helm chart counts restarts by this field")
+        self.assertEqual(run_id(), early, "the Helm chart counts restarts by this field")
         imported = contents()
         self.assertIn(EXPIRY_MS, imported)
         node.kill()
@@ -134,12 +140,51 @@ class Loading(InFolder):
         self.start()
         self.assertEqual(call("DBSIZE"), KEYS)
 
+    def test_shutdown_ends_the_first_import(self):
+        self.leave_dump()
+        for port, *options in (6379,), (7001, "NOSAVE", "NOW"):
+            self.block("dump.rdb")
+            node = self.start("--requirepass", "sesame", awaited="")
+            until(lambda: persistence(login=["sesame"]), 30, "the node answers")
+            self.assertEqual([call("SHUTDOWN", port=port), call("SHUTDOWN", "ABORT", port=port, login=["sesame"])], [LOADING] * 2)
+            with socket.create_connection((HOST, port), patience(30)) as browser:
+                browser.sendall(b"POST / HTTP/1.1\r\n\r\nAUTH sesame\r\nSHUTDOWN\r\n")
+                self.assertEqual(browser.recv(100), b"")
+            self.assertEqual(call("PING", port=port), LOADING)
+            with self.assertRaises(ConnectionLost):
+                call("SHUTDOWN", *options, port=port, login=["sesame"])
+            self.assertEqual(node.wait(patience(30)), 0)
+        self.rule.unlink()
+        self.start()
+        self.assertEqual(call("DBSIZE"), KEYS)
+
+    def test_a_stop_at_the_end_of_the_first_import_leaves_files_that_redis_can_load(self):
+        aof, delay = self.home / "appendonly.aof", self.home / "delay"
+        size = aof.write_bytes(b"".join(encode(*command) for command in FILL))
+        delay.write_bytes((100_000).to_bytes(8, sys.byteorder))
+        os.environ.update(preloading("chaos_disk"), CHAOS_SYNC_FILE=str(delay), RAFTKV_TEST_LOADING_DELAY_MS="0")
+        node = self.start("--appendonly", "yes", awaited="")
+
+        def is_replaced():
+            with contextlib.suppress(FileNotFoundError):
+                return aof.stat().st_size != size
+            return True
+
+        until(is_replaced, 60, "the node takes over the append-only file", pause=0.005)
+        node.terminate()
+        self.assertEqual(node.wait(patience(60)), 0)
+        with self.redis("--appendonly", "yes") as redis:
+            self.assertEqual(redis.call("DBSIZE"), KEYS)
+
     def test_the_check_of_the_log(self):
         with self.running("--save", ""):
             self.fill()
         self.block("/log/", 0)
         self.start_and_check_loading("--save", "")
+        self.assertEqual(call("SHUTDOWN"), LOADING, "Redis's files may be outdated")
+        early = run_id()
         self.finish()
+        self.assertEqual(run_id(), early)
 
     def test_a_client_stays_connected_from_the_load_of_a_snapshot_to_its_first_write(self):
         with self.running():
@@ -151,7 +196,7 @@ class Loading(InFolder):
         self.wait_until_midway()
         self.assertEqual([call("PING", port=port) for port in (6379, 7001)], [LOADING] * 2)
         with Connection((HOST, 6379), patience(30)) as client:
-            self.assertEqual(client.call(*FILL[0]), LOADING)
+            self.assertEqual(client.pipeline([FILL[0], ("BGSAVE",)]), [LOADING] * 2)
             self.rule.unlink()
             while (reply := client.call(*FILL[0])) == LOADING:
                 pass
@@ -214,22 +259,39 @@ class Loading(InFolder):
             self.assertEqual(loading.call("PING"), LOADING)
             self.rule.unlink()
 
+    def elect_a_loading_leader(self, cluster, key):
+        """Restarts both nodes of the cluster, and holds their loads. Returns the leader."""
+        leader, (follower,) = cluster.wait_leader(), cluster.followers()
+        self.assertEqual(leader.call("SET", key, os.urandom(2 * MIDWAY)), "OK")
+        cluster.wait_caught_up(follower)
+        self.assertEqual([node.call("SAVE") for node in cluster.nodes], ["OK"] * 2)
+        follower.kill()
+        self.block("/snapshots/")
+        follower.start()
+        until(lambda: follower.raft_if_up().get("raft_leader_id", "0") != "0", 30, "the loading node follows the leader")
+        self.assertEqual(leader.call("DEL", key), 1)
+        leader.kill()
+        leader.start()
+        until(lambda: "has not loaded its data yet" in str(follower.call("RAFT.FINDINGS")), 60, "a loading node leads")
+        return follower if follower.raft()["raft_role"] == "leader" else leader
+
     def test_a_loading_leader_does_not_claim_that_its_shard_has_never_joined(self):
         with ShardedCluster(2, nodes=2) as sharded:
-            cluster, key = sharded.shards[2], sharded.key_of(2)
-            leader, (follower,) = cluster.wait_leader(), cluster.followers()
-            self.assertEqual(leader.call("SET", key, os.urandom(2 * MIDWAY)), "OK")
-            cluster.wait_caught_up(follower)
-            self.assertEqual([node.call("SAVE") for node in cluster.nodes], ["OK"] * 2)
-            follower.kill()
-            self.block("/snapshots/")
-            follower.start()
-            until(lambda: follower.raft_if_up().get("raft_leader_id", "0") != "0", 30, "the loading node follows the leader")
-            self.assertEqual(leader.call("DEL", key), 1)
-            leader.kill()
-            leader.start()
-            until(lambda: "has not loaded its data yet" in str(follower.call("RAFT.FINDINGS")), 60, "the loading node leads")
-            self.assertEqual(follower.call("GET", key), LOADING)
+            key = sharded.key_of(2)
+            leader = self.elect_a_loading_leader(sharded.shards[2], key)
+            self.assertEqual([leader.call("GET", key), leader.call("CLUSTER", "SLOTS")], [LOADING] * 2)
+            self.rule.unlink()
+
+    def test_a_loading_node_does_not_claim_all_slots_or_delay_a_watch(self):
+        with Cluster(2) as cluster:
+            leader = self.elect_a_loading_leader(cluster, "key")
+            self.assertEqual(leader.call("WATCH", "key"), "OK")
+            name = leader.call("CLUSTER", "MYID").decode()
+            topology = [f"CLUSTER {words}" for words in ("INFO", "SLOTS", "SHARDS", "NODES", f"REPLICAS {name}", f"SLAVES {name}")]
+            for node in cluster.nodes:
+                for command in *topology, "SPUBLISH channel message", "SSUBSCRIBE channel":
+                    self.assertEqual(node.call(*command.split()), LOADING, command)
+                self.assertEqual(node.call("SUBSCRIBE", "channel"), [b"subscribe", b"channel", 1])
             self.rule.unlink()
 
     def test_a_follower_answers_while_it_discards_an_outdated_load(self):
