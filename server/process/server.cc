@@ -24,6 +24,7 @@
 #include "server/process/startup/redis_data.h"
 #include "server/process/startup/redis_limits.h"
 #include "storage/data/exit.h"
+#include "storage/log/identity.h"
 
 namespace raftkv::server {
 namespace {
@@ -115,7 +116,10 @@ Result<> Server::bind_ports() {
 
 std::jthread Server::respond_while_loading() {
   LoadMeter& meter = *storage_.load_meter();
-  const bool has_log = may_exist(config_.data_dir + "/log");
+  // The log of an interrupted import has never served a client, and that import starts again.
+  const auto identity = storage::peek_identity(config_.data_dir).value_or(std::nullopt);
+  const bool has_log =
+      may_exist(config_.data_dir + "/log") && !(identity && identity->import_pending);
   if (has_log) meter.report("opening the data directory", 0, 0);
   const ListeningSocket& http = status_.socket();
   const auto on_tick = [this, &meter] {

@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import signal
 import socket
 import sys
 import time
@@ -158,10 +159,21 @@ class Loading(InFolder):
         self.start()
         self.assertEqual(call("DBSIZE"), KEYS)
 
+    def test_an_interrupted_import_starts_again_as_a_first_import(self):
+        self.leave_dump()
+        crash = ["strace", "-f", "-o", os.devnull, "-P", self.home / "raftkv-data/log/LOCK", "-e", "inject=openat:signal=KILL"]
+        with mock.patch.object(self, "program", crash + self.program):
+            self.assertEqual(self.run_to_end("--dir", self.home).returncode, -signal.SIGKILL)
+        self.block("dump.rdb")
+        node = self.start("--requirepass", "sesame", awaited="")
+        until(lambda: persistence(login=["sesame"]), 30, "the password is accepted")
+        node.terminate()
+        self.assertEqual(node.wait(patience(30)), 0)
+
     def test_a_stop_at_the_end_of_the_first_import_leaves_files_that_redis_can_load(self):
-        aof, delay = self.home / "appendonly.aof", self.home / "delay"
+        aof = self.home / "appendonly.aof"
         size = aof.write_bytes(b"".join(encode(*command) for command in FILL))
-        delay.write_bytes((100_000).to_bytes(8, sys.byteorder))
+        (delay := self.home / "delay").write_bytes((100_000).to_bytes(8, sys.byteorder))
         os.environ.update(preloading("chaos_disk"), CHAOS_SYNC_FILE=str(delay), RAFTKV_TEST_LOADING_DELAY_MS="0")
         node = self.start("--appendonly", "yes", awaited="")
 
