@@ -33,12 +33,17 @@ def on_config(config):
     return config
 
 
-def on_page_markdown(markdown, page, **_):
-    """Replaces links to files outside the manual with their paths in the source tree."""
+def on_page_markdown(markdown, page, config, **_):
+    """Replaces links to files outside the manual with their paths in the source tree, and file names of pages with their titles."""
 
     def replace(link):
         path = posixpath.normpath(posixpath.join("docs", posixpath.dirname(page.file.src_uri), link[2]))
-        return link[0] if path.startswith("docs/") else f"{link[1]} (`{path}`)"
+        if not path.startswith("docs/"):
+            return f"{link[1]} (`{path}`)"
+        if not link[1].endswith(".md"):
+            return link[0]
+        title = Path(config["docs_dir"], "..", path).read_text(encoding="utf-8").partition("\n")[0].removeprefix("# ")
+        return link[0].replace(link[1], title, 1)
 
     return LINK.sub(replace, markdown)
 
