@@ -32,6 +32,12 @@ namespace {
 // The interval of Server::tick(), and so of the rates in INFO.
 constexpr uint64_t kTickIntervalMs = 500;
 
+// The log of an interrupted import has never served a client, and that import starts again.
+bool is_importing(const std::string& data_dir) {
+  const auto identity = storage::peek_identity(data_dir).value_or(std::nullopt);
+  return identity && identity->import_pending;
+}
+
 }  // namespace
 
 Server::MainLoop::MainLoop() : uv_loop_t{} {
@@ -116,10 +122,7 @@ Result<> Server::bind_ports() {
 
 std::jthread Server::respond_while_loading() {
   LoadMeter& meter = *storage_.load_meter();
-  // The log of an interrupted import has never served a client, and that import starts again.
-  const auto identity = storage::peek_identity(config_.data_dir).value_or(std::nullopt);
-  const bool has_log =
-      may_exist(config_.data_dir + "/log") && !(identity && identity->import_pending);
+  const bool has_log = may_exist(config_.data_dir + "/log") && !is_importing(config_.data_dir);
   if (has_log) meter.report("opening the data directory", 0, 0);
   const ListeningSocket& http = status_.socket();
   const auto on_tick = [this, &meter] {
