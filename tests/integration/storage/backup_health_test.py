@@ -15,6 +15,7 @@ from tests.harness.cluster import Cluster, until
 from tests.harness.rdb_payloads import crc64
 from tests.integration.cluster.digest_test import alter
 from tests.integration.storage.backup_test import Case, files_of, write
+from tests.integration.storage.deleted_files_test import delete_directory
 
 pytestmark = pytest.mark.long
 
@@ -33,7 +34,7 @@ class Health(Case):
         def truncate_the_log():
             os.truncate(max(glob.glob(self.archive + "/*/log-*")), 60)
 
-        damages = (lambda: os.remove(snapshots(self.archive)[-1]), lambda: shutil.rmtree(self.archive))
+        damages = (lambda: os.remove(snapshots(self.archive)[-1]), lambda: delete_directory(self.archive))
         with Cluster(1) as cluster, Archiver(cluster, self.archive, *FAST) as archiver:
             node = cluster.nodes[0]
             for damage in damages:

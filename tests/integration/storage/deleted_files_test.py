@@ -5,6 +5,7 @@ import os
 import resource
 import shutil
 import subprocess
+import tempfile
 import unittest
 from pathlib import Path
 
@@ -25,10 +26,10 @@ def delete(node, pattern):
         path.unlink()
 
 
-def delete_directory(node):
-    """Renames it first, because the node may create a file in it at any time."""
-    os.rename(node.data_dir, node.data_dir + ".deleted")
-    shutil.rmtree(node.data_dir + ".deleted")
+def delete_directory(path):
+    """Moves it away first, because a running process may create a file in it at any time."""
+    with tempfile.TemporaryDirectory(dir=os.path.dirname(path)) as trash:
+        os.rename(path, f"{trash}/deleted")
 
 
 def wait_noticed(node):
@@ -72,7 +73,7 @@ class DeletedFiles(unittest.TestCase):
             self.assertEqual(leader.call("SET", "key", "kept"), "OK")
             self.assertEqual(leader.call("SAVE"), "OK")  # the export must not rely on this snapshot
             for node in cluster.nodes:
-                delete_directory(node)
+                delete_directory(node.data_dir)
             for node in cluster.nodes:
                 wait_noticed(node)
             self.assertFalse(os.path.exists(leader.data_dir), "nothing is written there unless somebody asks")
@@ -87,7 +88,7 @@ class DeletedFiles(unittest.TestCase):
             self.assert_has_the_key(dump, b"kept")
             self.assertEqual(os.stat(leader.data_dir).st_mode & 0o777, 0o700)
 
-            shutil.rmtree(leader.data_dir)
+            delete_directory(leader.data_dir)
             until(lambda: leader.raft()["raft_snapshot_index"] == "0", 5, "the leader misses the new snapshot, too")
             os.remove(dump)
             subprocess.run(["redis-cli", "-p", str(leader.port), "--rdb", dump], capture_output=True, timeout=patience(60), check=True)
@@ -100,7 +101,7 @@ class DeletedFiles(unittest.TestCase):
             node = cluster.nodes[0]
             # This fills the memtable, so the next write makes RocksDB create a file.
             self.assertEqual(node.call("SET", "key", value := b"x" * (33 << 20), timeout=60), "OK")
-            delete_directory(node)
+            delete_directory(node.data_dir)
             until(lambda: isinstance(node.call("SET", "other", value, timeout=60), ErrorReply), 5, "a write is not acknowledged")
             doctor_says(cluster, "Files in n1's data directory were deleted")
             dump = os.path.join(cluster.home, "dump.rdb")
@@ -110,7 +111,7 @@ class DeletedFiles(unittest.TestCase):
     def test_a_node_without_files_neither_leads_nor_counts_for_the_quorum(self):
         with Cluster(3) as cluster:
             lost = cluster.wait_leader(agreed=True)
-            delete_directory(lost)
+            delete_directory(lost.data_dir)
             wait_noticed(lost)
             until(lambda: cluster.wait_leader() is not lost, 10, "another node leads")
 
@@ -127,7 +128,7 @@ class DeletedFiles(unittest.TestCase):
             for value in ("first", "second"):
                 self.assertEqual(node.call("SET", "key", value), "OK")
                 self.assertEqual(node.call("SAVE"), "OK")
-                shutil.rmtree(snapshots := Path(node.data_dir, "snapshots"))
+                delete_directory(snapshots := Path(node.data_dir, "snapshots"))
                 until(lambda snapshots=snapshots: list(snapshots.glob("*.rdb")), 5, "another snapshot")
                 until(lambda: node.raft()["raft_disk_full"] == "0", 5, "writes are accepted again")
             node.kill()
@@ -224,7 +225,7 @@ class DamagedSnapshot(unittest.TestCase):
             flip(self.save(leader), 50_000)
             joining = cluster.new_node(2)
             until(joining.answers, 20, f"{joining} answers")
-            shutil.rmtree(joining.data_dir + "/snapshots")  # must not make the transfer fail either
+            delete_directory(joining.data_dir + "/snapshots")  # must not make the transfer fail either
             added = cluster.run_cli("members", "add", "--id", "2", "--client", f"{joining.host}:{joining.port}", "--peer", f"{joining.host}:{joining.peer_port}")
             self.assertEqual(added.returncode, 0, added)
             self.assertEqual(joining.log_tail(1000).count("receiving a snapshot at"), 1)
