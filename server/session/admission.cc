@@ -73,7 +73,9 @@ bool uses_pubsub_bus(const CommandSpec& spec) {
 // True for the commands that need no data, but get LOADING nevertheless. Probes use PING to find
 // out whether a server is still loading. The slot map is a part of the replicated state, and a node
 // that has not loaded it would claim all slots or none.
-bool is_refused_while_loading(const CommandSpec& spec) {
+bool is_refused_while_loading(const ClientState& client, const CommandSpec& spec, Args args) {
+  // A shard channel may belong to another shard, whose subscribers would miss the messages.
+  if (uses_pubsub_bus(spec)) return !client.standalone && first_key_slot(spec, args).has_value();
   constexpr std::string_view kNames[] = {"ping",           "bgsave",          "cluster|info",
                                          "cluster|slots",  "cluster|shards",  "cluster|nodes",
                                          "cluster|slaves", "cluster|replicas"};
@@ -130,9 +132,7 @@ Verdict Admission::admit(const ClientState& client, Args args) const {
     redirect_to_leader(command_slot(spec, args), verdict);
     return verdict;
   }
-  // A shard channel may belong to another shard, whose subscribers would miss the messages.
-  if (uses_pubsub_bus(spec) && !client.standalone && replica_.dataset().is_rebuilding() &&
-      first_key_slot(spec, args)) {
+  if (replica_.dataset().is_rebuilding() && is_refused_while_loading(client, spec, args)) {
     verdict.error = kLoadingError;
     return verdict;
   }
@@ -145,11 +145,7 @@ Verdict Admission::admit(const ClientState& client, Args args) const {
       script_needs_memory(spec, args, replica_.state())) {
     verdict.needs |= kNeedsMemory;
   }
-  if (verdict.needs == 0 && !is_queued(client, spec) && !is_publish(spec)) {
-    if (replica_.dataset().is_rebuilding() && is_refused_while_loading(spec))
-      verdict.error = kLoadingError;
-    return verdict;
-  }
+  if (verdict.needs == 0 && !is_queued(client, spec) && !is_publish(spec)) return verdict;
   verdict.route = route(client, verdict.needs);
   const size_t bytes = client.multi_bytes + encoded_size(args);
   if (verdict.route == Route::kElsewhere && may_forward(client, spec, bytes)) {

@@ -110,10 +110,13 @@ bool LoadingCommands::hello(Client& client, Args args, resp::ReplyBuffer& out) {
 
 // As in Redis, a node that is loading saves nothing, whatever the options say.
 bool LoadingCommands::shut_down(const Client& client, Args args) const {
+  bool save = false;
+  bool nosave = false;
   ArgReader in(args, 1);
-  while (in.option("SAVE") || in.option("NOSAVE") || in.option("NOW") || in.option("FORCE")) {
+  while (in.flag("SAVE", save) || in.flag("NOSAVE", nosave) || in.option("NOW") ||
+         in.option("FORCE")) {
   }
-  if (!in.more()) shutdown_(client.mode);
+  if (!in.more() && !(save && nosave)) shutdown_(client.mode);
   return false;
 }
 

@@ -147,7 +147,9 @@ class Loading(InFolder):
             self.block("dump.rdb")
             node = self.start("--requirepass", "sesame", awaited="")
             until(lambda: persistence(login=["sesame"]), 30, "the node answers")
-            self.assertEqual([call("SHUTDOWN", port=port), call("SHUTDOWN", "ABORT", port=port, login=["sesame"])], [LOADING] * 2)
+            self.assertEqual(call("SHUTDOWN", port=port), LOADING)
+            for invalid in ["ABORT"], ["SAVE", "NOSAVE"]:
+                self.assertEqual(call("SHUTDOWN", *invalid, port=port, login=["sesame"]), LOADING)
             with socket.create_connection((HOST, port), patience(30)) as browser:
                 browser.sendall(b"POST / HTTP/1.1\r\n\r\nAUTH sesame\r\nSHUTDOWN\r\n")
                 self.assertEqual(browser.recv(100), b"")
@@ -303,6 +305,10 @@ class Loading(InFolder):
             for node in cluster.nodes:
                 for command in *topology, "SPUBLISH channel message", "SSUBSCRIBE channel":
                     self.assertEqual(node.call(*command.split()), LOADING, command)
+                    with node.connect() as client:
+                        _, queued, executed = client.pipeline([("MULTI",), command.split(), ("EXEC",)])
+                    self.assertEqual(queued, LOADING, command)
+                    self.assertRegex(executed, "^EXECABORT")
                 self.assertEqual(node.call("SUBSCRIBE", "channel"), [b"subscribe", b"channel", 1])
             self.rule.unlink()
 
