@@ -464,9 +464,13 @@ class Load:
                 return self.transaction(watched, read, write, redirects - 1)
             return seen, call, outcome, f"{type(error).__name__}: {reply_in(error)}", None
 
+    def accounts(self):
+        """The keys of the current bank. The epoch is read once, because it may end between two keys."""
+        epoch = self.epoch()
+        return [f"{{bank:{epoch}}}:{number}" for number in range(ACCOUNTS)]
+
     def transfer(self):
-        bank = f"{{bank:{self.epoch()}}}:"
-        source, target = (bank + str(i) for i in self.random.sample(range(ACCOUNTS), 2))
+        source, target = self.random.sample(self.accounts(), 2)
         amount = self.random.randint(1, 20)
         written = []
 
@@ -488,7 +492,7 @@ class Load:
         self.recorder.record(call, outcome, error, op="txn", ops=ops)
 
     def audit(self):
-        keys = [f"{{bank:{self.epoch()}}}:{i}" for i in range(ACCOUNTS)]
+        keys = self.accounts()
         _, call, outcome, _, replies = self.transaction([], None, lambda _, pipe: pipe.mget(keys))
         if outcome is DONE:  # a read without a reply says nothing
             ops = [{"op": "get", "key": key, "value": value} for key, value in zip(keys, replies[0])]
