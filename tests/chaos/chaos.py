@@ -44,7 +44,8 @@ TICK_S = 0.02
 CHECKER_S = 300
 WARM_UP_S = 1.5
 LAST_S = 2.0  # of load after the last fault
-DIGEST_INTERVAL_S = 2
+# With the default threshold, no node would take a snapshot, and each restart would replay the whole run.
+SERVER_FLAGS = ("--digest_interval_s=2", f"--snapshot_log_bytes={4 << 20}")
 RESTORES = 20
 BACK_WITHIN_S = 1.0  # limit for clients with one address, once there is a leader
 
@@ -59,6 +60,7 @@ class Run:
         self.fault_file = open(os.path.join(self.folder, "faults.jsonl"), "w", buffering=1)
         self.clock_shifts = []
         self.filled_disks = False
+        self.snapshots_installed = 0
         self.operations = []
         self.witness = Witness(self)
 
@@ -87,7 +89,9 @@ class Run:
             return self.go_with_shards()
         disks = "disk" in options.faults and can_mount(self.folder) is None
         clocks = "clock" in options.faults and not SANITIZED
-        flags = [f"--shard_id={options.seed % 16**40:040x}", f"--digest_interval_s={DIGEST_INTERVAL_S}"]
+        flags = [f"--shard_id={options.seed % 16**40:040x}", *SERVER_FLAGS]
+        if not options.backup:  # compaction would leave gaps in the archive
+            flags.append(f"--log_tail_bytes={256 << 10}")
         if options.eviction:  # the keys of the history are never evicted, and need more room in a longer run
             flags.append(f"--maxmemory={4 * STREAM_MIB + math.ceil(options.minutes)}mb")  # a stream may take a quarter
         flags += options.server_flags
@@ -120,7 +124,7 @@ class Run:
             self.look_at_logs(cluster)
 
     def go_with_shards(self):
-        flags = [f"--digest_interval_s={DIGEST_INTERVAL_S}", *self.options.server_flags]
+        flags = [*SERVER_FLAGS, *self.options.server_flags]
         with contextlib.closing(shards.Shards(self, flags)) as sharded:
             try:
                 sharded.go()
@@ -257,14 +261,17 @@ class Run:
         if load.fault():
             raise AssertionError(load.fault())
 
-    def look_at_logs(self, cluster):
+    def look_at_logs(self, cluster, replaced=False):
         for crash in cluster.crashes:
             self.fail("a node crashed", f"{crash}; see {cluster.home}")
         for node in cluster.nodes:
             if node.sanitizer_report():
                 self.fail("a sanitizer reported", f"{node}; see {node.log_path}")
+            log = node.log_tail(sys.maxsize)
+            self.snapshots_installed += log.count("installed the snapshot from peer")
             # No fault reverts a whole shard or supersedes the cluster.
-            if "has suspended itself" in node.log_tail(sys.maxsize):
+            causes = re.findall("has suspended itself(.*)", log)
+            if any(not (replaced and cause.startswith(": it was replaced")) for cause in causes):
                 self.fail("a healthy shard suspended itself", f"{node}; see {node.log_path}")
 
     # --- the judgement
@@ -308,6 +315,7 @@ class Run:
                 text = re.sub(r"[0-9]+", "N", op["error"])[:100]
                 errors[text] = errors.get(text, 0) + 1
         self.say(f"{outcomes[True]} done, {outcomes[False]} refused, {outcomes['unknown']} unknown; {holdings} locks held")
+        self.say(f"followers installed {self.snapshots_installed} snapshots")
         with open(os.path.join(self.folder, "errors.json"), "w") as file:
             json.dump(dict(sorted(errors.items(), key=lambda pair: -pair[1])), file, indent=1)
         if len(self.problems):

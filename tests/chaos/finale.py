@@ -150,7 +150,7 @@ def compare_replicas(cluster, problems):
 
 
 def compare_digests(cluster, problems):
-    """What the members report about their datasets. They have compared digests during the run (DIGEST_INTERVAL),
+    """What the members report about their datasets. They have compared digests during the run (SERVER_FLAGS),
     and compare them once more now. Returns the index of this last comparison."""
     # Read before the write: the next check may come with the write, before anybody can ask for an index.
     begun = max(int(node.raft()["raft_applied_index"]) for node in cluster.serving)

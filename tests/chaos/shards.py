@@ -355,7 +355,7 @@ class Shards:
     def retire(self, arena):
         arena.monitor.stop()
         self.run.changes += arena.monitor.changes()
-        self.run.look_at_logs(arena.cluster)
+        self.run.look_at_logs(arena.cluster, replaced=arena is self.old_arena)
         arena.cluster.close()
 
     def close(self):
