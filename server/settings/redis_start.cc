@@ -104,9 +104,9 @@ bool has_busy_default_port(const Config& config) {
   }
   const auto is_busy = [](const std::string& given, const char* usual) {
     const auto address = parse_address(given.empty() ? usual : given);
-    return address &&
-           is_any_port_busy(
-               {{.host = address->host, .port = address->port, .purpose = "", .flag = ""}});
+    if (!address) return false;
+    return is_any_port_busy(
+        {{.host = address->host, .port = address->port, .purpose = "", .flag = ""}});
   };
   return config.given.redis().used && config.redis.adopts_data &&
          (is_busy(config.unparsed.listen, "127.0.0.1:7001") ||
