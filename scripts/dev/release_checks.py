@@ -75,8 +75,9 @@ def all_checks():
     yield Check("long-tests", with_old_server("1.1.0", "scripts/test.sh --long"),
                 (*for_tests, "the Git history", "cgroup v1 or RAFTKV_CGROUP"), images=both_debians)
     yield Check("pgo", "scripts/test.sh --quick --ci --timing --pgo", for_tests)
-    yield Check("asan", "scripts/test.sh --quick --ci --timing --asan", for_tests)
-    yield Check("tsan", "scripts/test.sh --quick --ci --timing --tsan", for_tests)
+    for sanitizer in "asan", "tsan":
+        yield Check(sanitizer, f"scripts/test.sh --quick --ci --{sanitizer}", for_tests)
+        yield Check(f"{sanitizer}-timing", f"scripts/test.sh --timing --{sanitizer}", for_tests)
     yield Check("nounity", "scripts/build.sh nounity")
     yield Check("tidy", "scripts/dev/tidy.sh")
     yield Check("model", "scripts/dev/model.sh")

@@ -102,9 +102,10 @@ class Run:
 
     def workers(self, tier):
         classes = sum(file.read_text(encoding="utf-8").count("\nclass ") for file in self.python_files(tier))
-        # Long cases and instrumented servers keep a core busy.
-        busy = tier == "long" or self.preset in ("asan", "tsan", "coverage")
-        return 0 if classes == 1 else min(classes, WORKERS, CORES if busy else WORKERS)
+        # A long case keeps a core busy, and instrumented servers need about half of one.
+        instrumented = self.preset in ("asan", "tsan", "coverage")
+        limit = CORES if tier == "long" else 2 * CORES if instrumented else WORKERS
+        return 0 if classes == 1 else min(classes, WORKERS, limit)
 
     def ctest(self, tier):
         command = ["ctest", "--preset", self.preset, "-L", f"^{tier}$", "-R", self.selection.ctest_pattern]
