@@ -69,6 +69,8 @@ void ChangeStreams::apply(uint32_t shard, const raft::Entry& entry) {
     const server::InternalEntry internal = server::decode_internal_entry(*entry.payload);
     if (const auto* upgrade = std::get_if<server::Upgrade>(&internal))
       state.databases().set_cluster_version(std::max(state.cluster_version(), upgrade->version));
+    if (const auto* reset = std::get_if<server::ClockReset>(&internal))
+      state.databases().set_unix_epoch(reset->unix_epoch);
   }
   if (entry.kind != raft::EntryKind::kCommands || !entry.payload) return;
   const auto tell_shadows = [&](auto step, auto... arguments) {

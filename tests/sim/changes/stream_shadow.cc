@@ -87,7 +87,7 @@ void StreamShadow::after_command(const State& state, server::Args args, uint32_t
     expected_.clear();
     expected_marker_ = "flush";
   } else if (args.size() > 2 && args[1] == plan_.name) {
-    if (command == "XADD") add_event(args);
+    if (command == "XADD") add_event(state, args);
     client_trimmed_ |= command == "XDEL" || args[2] == "MINID";  // the leader uses MAXLEN
   } else {
     const server::CommandSpec& spec = *server::CommandTable::instance().resolve(args);
@@ -151,14 +151,14 @@ void StreamShadow::compare_all_keys(const State& state) {
 
 // --- events --------------------------------------------------------------------------------------
 
-void StreamShadow::add_event(server::Args xadd) {
+void StreamShadow::add_event(const State& state, server::Args xadd) {
   events_.push_back({std::string(xadd[2]), Words(xadd.begin() + 3, xadd.end())});
   const ChangeEvent& event = events_.back();
   require(event.number() == events_.size(), "the numbers are not consecutive");
   const std::string op = event.field("op").value();
   ++(totals_.*kEventCounts.at(op));
   if (const auto* name = std::ranges::find(kChangeOpNames, op); name != std::end(kChangeOpNames)) {
-    check_key_event(event, static_cast<ChangeOp>(name - kChangeOpNames));
+    check_key_event(state, event, static_cast<ChangeOp>(name - kChangeOpNames));
   } else if (op == "gap") {
     require(!rule_->keep || client_trimmed_, "unacknowledged events were dropped despite KEEP");
   } else {
@@ -168,26 +168,28 @@ void StreamShadow::add_event(server::Args xadd) {
   if (op == "end") rule_.reset();
 }
 
-void StreamShadow::check_key_event(const ChangeEvent& event, ChangeOp op) {
+void StreamShadow::check_key_event(const State& state, const ChangeEvent& event, ChangeOp op) {
   const std::string key = event.field("key").value();
   require(wants(op) && expected_.contains(key), "an event has no cause");
   auto& removals = expected_[key].removals;
   if (op == ChangeOp::kExpired || op == ChangeOp::kEvicted) {
     require(!removals.empty() && removals.front().first == op, "an event has no cause");
-    if (op == ChangeOp::kExpired) check_value(event, removals.front().second);
+    if (op == ChangeOp::kExpired) check_value(state, event, removals.front().second);
     removals.erase(removals.begin());
     return;
   }
   require(removals.empty(), "no event reports the earlier removal of ", key);
   require(copy_.contains(key) == (op == ChangeOp::kPut), "an event has the wrong op");
-  if (op == ChangeOp::kPut) check_value(event, copy_.at(key));
+  if (op == ChangeOp::kPut) check_value(state, event, copy_.at(key));
   expected_.erase(key);
 }
 
-void StreamShadow::check_value(const ChangeEvent& event, const Image& image) const {
+void StreamShadow::check_value(const State& state, const ChangeEvent& event,
+                               const Image& image) const {
   require(event.field("type") == data::type_name(image.type), "an event has the wrong type");
+  // Events have Unix times, which differ from the log's times after a step of the clock.
   const auto expires = event.field("expires");
-  require((expires ? std::stoll(*expires) : data::kNoExpiry) == image.expiry,
+  require((expires ? std::stoll(*expires) + state.unix_epoch() : data::kNoExpiry) == image.expiry,
           "an event has the wrong expire time");
   if (image.type != data::Type::kString) return;
   const auto value = event.field("value");

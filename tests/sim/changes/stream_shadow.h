@@ -84,9 +84,9 @@ class StreamShadow {
   void set_rule(const State& state, server::Args args);
   void compare_key(const State& state, const std::string& key, bool evicts);
   void compare_all_keys(const State& state);
-  void add_event(server::Args xadd);
-  void check_key_event(const ChangeEvent& event, ChangeOp op);
-  void check_value(const ChangeEvent& event, const Image& image) const;
+  void add_event(const State& state, server::Args xadd);
+  void check_key_event(const State& state, const ChangeEvent& event, ChangeOp op);
+  void check_value(const State& state, const ChangeEvent& event, const Image& image) const;
   void check_place_in_item(const ChangeEvent& event);
   void check_rule(const State& state) const;
   void end_item();
