@@ -14,7 +14,7 @@ import pytest
 
 from tests.compat.differential import diff_commands, diff_containers, diff_redis, diff_stream
 from tests.harness.beside_redis import newer_server
-from tests.harness.cluster import CLI, HOST, ONE_LEADER, ROOT, SANITIZED, until
+from tests.harness.cluster import CLI, HOST, LONG_TIMEOUTS, ONE_LEADER, ROOT, SANITIZED, until
 from tests.harness.external_replica import FAR, contents, info
 from tests.harness.in_folder import SECONDS, InFolder, call, setting
 from tests.harness.memory_limit import PARENT_GROUP, limit_memory
@@ -68,7 +68,7 @@ class WithFiles(InFolder):
 
     def add_second_member(self, secret_flag):
         join = ["--join", "--shard_id=" + re.search("[0-9a-f]{40}", self.cli("members", "list").stdout)[0]]
-        self.start(*ONE_LEADER, secret_flag, *join, "--node_id=2", "--data_dir=n2", f"--listen={HOST}:7002", awaited="is running release")
+        self.start(*LONG_TIMEOUTS, secret_flag, *join, "--node_id=2", "--data_dir=n2", f"--listen={HOST}:7002", awaited="is running release")
         self.assertEqual(self.cli("members", "add", "--id", "2", "--client", f"{HOST}:7002", "--peer", f"{HOST}:17002").returncode, 0)
 
     def make_like_release_1_2(self):
