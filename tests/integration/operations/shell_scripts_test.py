@@ -41,6 +41,8 @@ class Scripts(unittest.TestCase):
         self.port = free_port_base(5)
 
     def script(self, name, *args, seconds=60, user=None, **variables):
+        if name == "start_cluster.sh":  # another run of the tests may take the default ports at any moment
+            args = ("--standalone", self.port + SINGLE_OFFSET, "--sentinel", self.port + SENTINEL_OFFSET, *args)
         result = subprocess.run(
             [os.path.join(SCRIPTS, name), *map(str, args)],
             capture_output=True,
