@@ -19,7 +19,8 @@ constexpr uint32_t kFlushedDatabase = 10;
 StreamPlan draw_stream_plan(Random& random, ChangeStreams::Setting setting, uint64_t number) {
   using enum ChangeStreams::Setting;
   StreamPlan plan{.tag = fmt::format("{{{}.{}}}", number, random.below(100)),
-                  .sharded = setting == kShards};
+                  .sharded = setting == kShards,
+                  .near_maxmemory = setting == kOnlyCache};
   if (setting == kOnlyCache && random.chance(0.3)) {
     plan.flush_command = "FLUSHALL";
   } else if (setting == kOneShard && number != 0 && random.chance(0.5)) {

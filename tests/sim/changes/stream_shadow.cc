@@ -193,6 +193,10 @@ void StreamShadow::check_value(const State& state, const ChangeEvent& event,
           "an event has the wrong expire time");
   if (image.type != data::Type::kString) return;
   const auto value = event.field("value");
+  // Above maxmemory, a full stream omits the values of expired keys.
+  const bool may_be_full = rule_->keep && bytes_ + kPageSlackBytes > rule_->bytes_max;
+  if (plan_.near_maxmemory && may_be_full && event.field("op") == "expired" && !value)
+    return require(rule_->value_bytes_max == 0 || event.field("omitted"), "a value is missing");
   const bool fits = rule_->value_bytes_max != 0 && image.string_bytes <= rule_->value_bytes_max;
   require(fits ? value && std::hash<std::string>()(*value) == image.hash : !value,
           "an event has the wrong value");

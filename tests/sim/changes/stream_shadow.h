@@ -27,6 +27,7 @@ struct StreamPlan {
   std::string name = std::string(kNamePrefix) + tag;
   uint32_t database = 0;
   bool sharded = false;
+  bool near_maxmemory = false;
   bool permanent = false;  // its rule is never deleted
   // These need a permanent rule, because an ordinary stream loses entries silently.
   bool trimmed_by_clients = false;
