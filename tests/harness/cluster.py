@@ -46,9 +46,9 @@ TIME_FACTOR = float(os.environ.get("RAFTKV_TIME_FACTOR", MEMORY_FACTOR))
 LIMITS_MS = {"election_timeout_ms": 400, "disk_stall_ms": 2000, "main_thread_busy_ms": 30_000}
 SCALED_TIMEOUTS = [f"--{name}={round(ms * TIME_FACTOR)}" for name, ms in LIMITS_MS.items() if TIME_FACTOR > 1]
 # A node does not count as dead, or its disk as hung, if the machine stands still for some seconds. All releases have these flags.
-# A sanitizer does not prolong such a pause, and every cluster waits for one election timeout, so the allowance is not multiplied.
-LONG_ELECTION_TIMEOUT_MS = round(LIMITS_MS["election_timeout_ms"] * TIME_FACTOR) + 2600
-LONG_TIMEOUTS = [f"--election_timeout_ms={LONG_ELECTION_TIMEOUT_MS}", f"--disk_stall_ms={round(20000 * TIME_FACTOR)}"]
+# A sanitizer does not prolong such a pause, and many cases wait for these timeouts to expire, so the allowance is not multiplied.
+ALLOWANCE_MS = {"election_timeout_ms": 2600, "disk_stall_ms": 18_000}
+LONG_TIMEOUTS = [f"--{name}={round(LIMITS_MS[name] * TIME_FACTOR) + ms}" for name, ms in ALLOWANCE_MS.items()]
 # For tests that need the same leader from beginning to end, even if it gets less CPU time than its followers.
 ONE_LEADER = [*LONG_TIMEOUTS, "--slow_leader_transfer=false"]
 # With this variable a server has I/O threads on any machine, and moves even a lone client to them.
