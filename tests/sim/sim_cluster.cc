@@ -79,7 +79,8 @@ SimCluster::SimCluster(std::unique_ptr<World> own, World* shared, Profile profil
   if (profile_.users) add_users_clients();
   if (!profile_.change_streams) return;
   using enum ChangeStreams::Setting;
-  change_streams_.emplace(world_.random(), profile_.only_cache ? kOnlyCache : kOneShard, totals_,
+  change_streams_.emplace(world_.random(), profile_.only_cache ? kOnlyCache : kOneShard,
+                          profile_.node.options.maxmemory, totals_,
                           std::bind_front(&SimCluster::add_client, this));
 }
 

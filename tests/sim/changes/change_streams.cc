@@ -19,8 +19,7 @@ constexpr uint32_t kFlushedDatabase = 10;
 StreamPlan draw_stream_plan(Random& random, ChangeStreams::Setting setting, uint64_t number) {
   using enum ChangeStreams::Setting;
   StreamPlan plan{.tag = fmt::format("{{{}.{}}}", number, random.below(100)),
-                  .sharded = setting == kShards,
-                  .near_maxmemory = setting == kOnlyCache};
+                  .sharded = setting == kShards};
   if (setting == kOnlyCache && random.chance(0.3)) {
     plan.flush_command = "FLUSHALL";
   } else if (setting == kOneShard && number != 0 && random.chance(0.5)) {
@@ -34,8 +33,8 @@ StreamPlan draw_stream_plan(Random& random, ChangeStreams::Setting setting, uint
 
 }  // namespace
 
-ChangeStreams::ChangeStreams(Random& random, Setting setting, ChangeTotals& totals,
-                             const AddClient& add_client) {
+ChangeStreams::ChangeStreams(Random& random, Setting setting, size_t maxmemory,
+                             ChangeTotals& totals, const AddClient& add_client) {
   const auto add = [&](std::unique_ptr<Workload> workload, uint64_t fast_us, uint64_t slow_us) {
     std::vector<std::unique_ptr<Workload>> workloads;
     workloads.push_back(std::move(workload));
@@ -43,8 +42,8 @@ ChangeStreams::ChangeStreams(Random& random, Setting setting, ChangeTotals& tota
                {.wanders = 0.1, .think_us_max = random.chance(0.5) ? fast_us : slow_us});
   };
   for (const uint64_t count = random.between(1, 2); shadows_.size() < count;) {
-    const StreamShadow& shadow = *shadows_.emplace_back(
-        std::make_unique<StreamShadow>(draw_stream_plan(random, setting, shadows_.size()), totals));
+    const StreamShadow& shadow = *shadows_.emplace_back(std::make_unique<StreamShadow>(
+        draw_stream_plan(random, setting, shadows_.size()), maxmemory, totals));
     add(std::make_unique<RuleAdmin>(shadow), 30'000, 150'000);
     add(std::make_unique<ChangeMaker>(shadow, totals), 30'000, 100'000);
     add(std::make_unique<StreamReader>(shadow, totals), 100'000, 600'000);

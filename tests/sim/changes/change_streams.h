@@ -20,7 +20,8 @@ class ChangeStreams {
   using AddClient =
       std::function<void(std::vector<std::unique_ptr<Workload>>, SimClient::Character)>;
 
-  ChangeStreams(Random& random, Setting setting, ChangeTotals& totals, const AddClient& add_client);
+  ChangeStreams(Random& random, Setting setting, size_t maxmemory, ChangeTotals& totals,
+                const AddClient& add_client);
 
   // Call this before clients read the replies of the turn. A failed check throws.
   void after_turn(SimNode& node, const Safety& safety);

@@ -17,6 +17,8 @@ namespace {
 
 // The leader trims by the size of its own pages, which undos and snapshots have filled differently.
 constexpr size_t kPageSlackBytes = 4096;
+// The same applies to the leader's whole dataset, which has several streams and hash tables.
+constexpr size_t kDatasetSlackBytes = 4 * kPageSlackBytes;
 
 const std::map<std::string_view, uint64_t ChangeTotals::*> kEventCounts = {
     {"start", &ChangeTotals::start_events},     {"end", &ChangeTotals::end_events},
@@ -193,13 +195,19 @@ void StreamShadow::check_value(const State& state, const ChangeEvent& event,
           "an event has the wrong expire time");
   if (image.type != data::Type::kString) return;
   const auto value = event.field("value");
-  // Above maxmemory, a full stream omits the values of expired keys.
-  const bool may_be_full = rule_->keep && bytes_ + kPageSlackBytes > rule_->bytes_max;
-  if (plan_.near_maxmemory && may_be_full && event.field("op") == "expired" && !value)
+  if (event.field("op") == "expired" && !value && may_omit_expired_values(state))
     return require(rule_->value_bytes_max == 0 || event.field("omitted"), "a value is missing");
   const bool fits = rule_->value_bytes_max != 0 && image.string_bytes <= rule_->value_bytes_max;
   require(fits ? value && std::hash<std::string>()(*value) == image.hash : !value,
           "an event has the wrong value");
+}
+
+// Above maxmemory, a full stream omits the values of expired keys.
+bool StreamShadow::may_omit_expired_values(const State& state) const {
+  if (!rule_->keep || bytes_ + kPageSlackBytes <= rule_->bytes_max) return false;
+  const size_t used =
+      state.databases().live_memory() + state.once().bytes() + state.scripts().bytes();
+  return maxmemory_ != 0 && used + kDatasetSlackBytes > maxmemory_;
 }
 
 void StreamShadow::check_place_in_item(const ChangeEvent& event) {

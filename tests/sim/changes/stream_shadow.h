@@ -27,7 +27,6 @@ struct StreamPlan {
   std::string name = std::string(kNamePrefix) + tag;
   uint32_t database = 0;
   bool sharded = false;
-  bool near_maxmemory = false;
   bool permanent = false;  // its rule is never deleted
   // These need a permanent rule, because an ordinary stream loses entries silently.
   bool trimmed_by_clients = false;
@@ -48,7 +47,9 @@ class StreamShadow {
  public:
   using State = server::StateMachine;
 
-  StreamShadow(StreamPlan plan, ChangeTotals& totals) : plan_(std::move(plan)), totals_(totals) {}
+  // `maxmemory` is that of all nodes, in bytes; 0: no limit.
+  StreamShadow(StreamPlan plan, size_t maxmemory, ChangeTotals& totals)
+      : plan_(std::move(plan)), maxmemory_(maxmemory), totals_(totals) {}
 
   // Call these with the replayed state of each shard, after it has run the record or the entry.
   void after_command(const State& state, server::Args args, uint32_t database);
@@ -88,12 +89,14 @@ class StreamShadow {
   void add_event(const State& state, server::Args xadd);
   void check_key_event(const State& state, const ChangeEvent& event, ChangeOp op);
   void check_value(const State& state, const ChangeEvent& event, const Image& image) const;
+  bool may_omit_expired_values(const State& state) const;
   void check_place_in_item(const ChangeEvent& event);
   void check_rule(const State& state) const;
   void end_item();
   void require(bool condition, std::string_view what, std::string_view key = "") const;
 
   const StreamPlan plan_;
+  const size_t maxmemory_;
   const uint16_t slot_ = key_slot(plan_.name);
   ChangeTotals& totals_;
   std::optional<ChangeRule> rule_;  // as last committed by any shard

@@ -101,8 +101,10 @@ void ShardWorld::add_programs() {
   for (int i = 0; profile_.queue && i < 2; ++i)
     add(workloads_of(sharded<Consumer>(queue_)), thinking(50'000));
   if (profile_.libraries) add(workloads_of(std::make_unique<SharedChanges>()), thinking(400'000));
-  if (profile_.change_streams)
-    change_streams_.emplace(world_.random(), ChangeStreams::Setting::kShards, sharded_.totals, add);
+  if (profile_.change_streams) {
+    change_streams_.emplace(world_.random(), ChangeStreams::Setting::kShards, /*maxmemory=*/0,
+                            sharded_.totals, add);
+  }
   if (!profile_.users) return;
   users_.creations_may_be_late = true;
   add(workloads_of(sharded<UserAdmin>(users_)), {.wanders = 0.3, .think_us_max = 100'000});
