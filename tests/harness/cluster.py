@@ -48,7 +48,8 @@ SCALED_TIMEOUTS = [f"--{name}={round(ms * TIME_FACTOR)}" for name, ms in LIMITS_
 # A node does not count as dead, or its disk as hung, if the machine stands still for some seconds. All releases have these flags.
 # A sanitizer does not prolong such a pause, and many cases wait for these timeouts to expire, so the allowance is not multiplied.
 ALLOWANCE_MS = {"election_timeout_ms": 2600, "disk_stall_ms": 18_000}
-LONG_TIMEOUTS = [f"--{name}={round(LIMITS_MS[name] * TIME_FACTOR) + ms}" for name, ms in ALLOWANCE_MS.items()]
+LONG_LIMITS_MS = {name: round(LIMITS_MS[name] * TIME_FACTOR) + ms for name, ms in ALLOWANCE_MS.items()}
+LONG_TIMEOUTS = [f"--{name}={ms}" for name, ms in LONG_LIMITS_MS.items()]
 # For tests that need the same leader from beginning to end, even if it gets less CPU time than its followers.
 ONE_LEADER = [*LONG_TIMEOUTS, "--slow_leader_transfer=false"]
 # With this variable a server has I/O threads on any machine, and moves even a lone client to them.

@@ -10,7 +10,7 @@ import unittest
 
 import pytest
 
-from tests.harness.cluster import CLI, HOST, TIME_FACTOR, Cluster, ClusterTestCase, die_with_parent, patience, until
+from tests.harness.cluster import CLI, HOST, LONG_LIMITS_MS, TIME_FACTOR, Cluster, ClusterTestCase, die_with_parent, patience, until
 from tests.harness.wire import Connection
 
 
@@ -141,7 +141,9 @@ class DuringClusterChanges(unittest.TestCase):
     def test_a_new_node_at_the_address_of_one_that_runs_is_explained(self):
         with Cluster(3) as cluster:
             old = cluster.followers()[0]
-            flags = ["--client", f"{HOST}:{old.port}", "--peer", f"{HOST}:{old.peer_port}", "--deadline", "5"]
+            # A new member counts as unresponsive only after an election timeout.
+            deadline_s = round(LONG_LIMITS_MS["election_timeout_ms"] / 1000 + 2 * TIME_FACTOR)
+            flags = ["--client", f"{HOST}:{old.port}", "--peer", f"{HOST}:{old.peer_port}", "--deadline", str(deadline_s)]
             result = cluster.run_cli("members", "replace", "--id", str(old.id), "--new_id", "7", *flags)
             self.assertEqual(result.returncode, 3, result)
             self.assertIn(f"still in use by node {old.id}; stop that node and start node 7 there", result.stderr)
