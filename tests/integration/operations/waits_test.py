@@ -69,8 +69,12 @@ class HungNode(unittest.TestCase):
             def progress():
                 return sum(map(int, shell("bash", f"source '{SCRIPTS}/lib.sh'; io_progress {pid}").stdout.split()))
 
-            with background("strace", "-p", str(pid), *hang("epoll_wait,epoll_pwait")):
-                until(lambda: Path(f"/proc/{pid}/stat").read_text().split()[2] == "t", 30, "the main thread hangs")
+            def hangs():
+                return not follower.answers() and Path(f"/proc/{pid}/stat").read_text().split()[2] == "t"
+
+            # A hang in epoll_wait() could be that of the peer loop, whose lock the standby thread needs.
+            with background("strace", "-p", str(pid), *hang("accept4")):
+                until(hangs, 30, "the main thread hangs while it accepts a client")
                 before = progress()
                 for _ in range(20):
                     self.assertEqual(leader.call("SET", "k", os.urandom(1 << 20)), "OK")
