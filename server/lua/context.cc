@@ -180,3 +180,15 @@ void push_string(lua_State* lua, std::string_view text) {
 }
 
 }  // namespace raftkv::lua
+
+#ifdef __SANITIZE_THREAD__
+// A Lua that is built with _FORTIFY_SOURCE raises errors with __longjmp_chk(), which
+// ThreadSanitizer does not intercept. Each error would leave frames on the sanitizer's shadow stack
+// until that overflows. The assembler names keep the C library's headers from undoing this
+// redirection.
+[[noreturn]] void intercepted_longjmp(void* buffer, int value) asm("longjmp");
+[[noreturn]] void fortified_longjmp(void* buffer, int value) asm("__longjmp_chk");
+void fortified_longjmp(void* buffer, int value) {
+  intercepted_longjmp(buffer, value);
+}
+#endif

@@ -641,6 +641,12 @@ TEST_F(Scripts, CanNotMakeLongRepliesOfShortTables) {
   EXPECT_THAT(run("local t = {} t[1] = t return t"), HasSubstr("reached lua stack limit"));
 }
 
+// These errors skip more frames than the shadow stack of ThreadSanitizer can hold.
+TEST_F(Scripts, MayCatchAnyNumberOfErrors) {
+  EXPECT_EQ(run("local n = 0 while n < 70000 and not pcall(string.rep) do n = n + 1 end return n"),
+            ":70000\r\n");
+}
+
 TEST_F(Scripts, SayWhatIsWrongWithTheirSource) {
   EXPECT_EQ(run("return ("),
             "-ERR Error compiling script (new function): user_script:1: unexpected "
