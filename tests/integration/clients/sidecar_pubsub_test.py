@@ -7,6 +7,7 @@ import pytest
 
 from tests.harness.cluster import Cluster, patience, until
 from tests.harness.sidecar import Sidecar
+from tests.harness.wire import ConnectionLost
 
 
 def subscribe(test, connection):
@@ -79,6 +80,18 @@ class Resumption(unittest.TestCase):
         node.start()
         self.assertEqual(publisher.call("PUBLISH", "c", "after"), 1)
         self.assertEqual(subscriber.read()[2], b"after")
+
+    def test_a_subscriber_that_loses_its_permission_is_disconnected(self):
+        cluster = self.enterContext(Cluster(1))
+        proxy = self.enterContext(Sidecar(cluster))
+        admin = self.enterContext(proxy.connect())
+        for listen, publish in (("SUBSCRIBE", "PUBLISH"), ("PSUBSCRIBE", "PUBLISH"), ("SSUBSCRIBE", "SPUBLISH")):
+            with self.subTest(listen), proxy.connect() as subscriber:
+                self.assertEqual(admin.call("ACL", "SETUSER", "u", "on", ">p", "&c", "+@all"), "OK")
+                self.assertEqual(subscriber.pipeline([("AUTH", "u", "p"), (listen, "c")]), ["OK", [listen.lower().encode(), b"c", 1]])
+                self.assertEqual(admin.call("ACL", "SETUSER", "u", "resetchannels"), "OK")
+                self.assertEqual(admin.call(publish, "c", "secret"), 0)
+                self.assertRaises(ConnectionLost, subscriber.read)
 
     def test_a_follower_delivers_only_what_was_published_since_its_start(self):
         cluster = self.enterContext(Cluster(3))
