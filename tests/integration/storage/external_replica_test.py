@@ -2,12 +2,13 @@
 
 import itertools
 import os
+import re
 import subprocess
 import tempfile
 
 import pytest
 
-from tests.harness.beside_redis import start_redis
+from tests.harness.beside_redis import debian_redis, start_redis
 from tests.harness.certificates import Authority
 from tests.harness.cluster import HOST, TIME_FACTOR, Cluster, patience, until
 from tests.harness.external_replica import FAR, Followed, Follows, contents, info
@@ -147,7 +148,10 @@ class Redis7(Follows, Followed):
                 self.assertEqual(contents(loaded, False), expected)
 
     def test_a_write_that_it_cannot_hold_ends_its_link(self):
-        replica, newer = self.start_replica(), self.following_reader("version", "9.0.0")
+        # Debian 13 has Redis 8, which the leader recognizes only by this feature.
+        is_redis_8 = not re.search(rb"[ =]7\.\d", subprocess.check_output([debian_redis(), "--version"]))
+        replica = self.start_replica(None, *("--repl-rdb-channel", "no") * is_redis_8)
+        newer = self.following_reader("version", "9.0.0")
         self.catch_up(replica)
         syncs = self.leader.info("stats")["sync_full"]
         writes = [("MULTI",), ("SET", "beside", 1), ("HSETEX", "h", "PXAT", FAR, "FIELDS", 1, "f", "v"), ("EXEC",), ("DEL", "h")]
