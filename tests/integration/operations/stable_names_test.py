@@ -87,7 +87,8 @@ class NamesTestCase(unittest.TestCase):
     def collect_backup(self, cluster, home):
         archive = f"{home}/archive"
         self.collect_json(cluster, "backup expect", "--to", archive, "--max_age=1h")
-        self.collect_json(cluster, "backup", "--to", archive)
+        for _ in range(2):  # after one run, the shards' archives may not overlap in time
+            self.collect_json(cluster, "backup", "--to", archive)
         self.collect_json(cluster, "backup --dry_run", "--to", archive, "--keep=7d")
         self.collect_json(cluster, "backup list", "--from", archive)
         self.collect_json(cluster, "backup verify", "--from", archive)
