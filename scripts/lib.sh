@@ -71,7 +71,7 @@ ensure_binaries() {
   dir="$(build_dir)"
   if [[ -z "${RAFTKV_BUILD_DIR:-}" && "${RAFTKV_SKIP_BUILD:-0}" != 1 ]]; then
     [[ -x "$dir/raftkv-server" ]] ||
-      say "Checking dependencies and building the server and client. This takes 4 to 9 minutes on two cores."
+      say "Checking dependencies and building the server and client. This takes 4 to 10 minutes on two cores."
     "$ROOT/scripts/bootstrap.sh" build run
     "$ROOT/scripts/build.sh" release raftkv-server raftkv-cli
   fi
