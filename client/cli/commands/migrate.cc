@@ -29,6 +29,22 @@ void declare_skipped_users_and_functions(Flags& flags, SkipRules& skip) {
   flags.toggle("skip_functions", &skip.functions, "do not copy the function libraries");
 }
 
+// With --json, the steps are described on standard error, so that standard output is only JSON.
+ConsoleReporter step_reporter(Console console, const CommonFlags& common) {
+  if (common.json) console.out = console.err;
+  return {std::move(console), common.command};
+}
+
+// Prints the outcome of a command whose steps `reporter` has described. Returns the exit code.
+int conclude(const Console& console, const CommonFlags& common, ConsoleReporter& reporter,
+             const Result<>& done, int code_on_failure = kExitFailed) {
+  const int exit_code = done ? kExitOk : reporter.fail(done.error(), code_on_failure);
+  if (common.json) {
+    console.out(done ? dump({{"ok", true}}) : dump({{"ok", false}, {"error", done.error().text}}));
+  }
+  return exit_code;
+}
+
 // Prints the outcome of a dry run. `fate` completes "slots 0-99: ...".
 int print_copies(const Console& console, const CommonFlags& common,
                  const Result<std::vector<CopyReport>>& copies, bool knows_source,
@@ -66,7 +82,7 @@ class MigrateCommand : public CliCommand {
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
-    ConsoleReporter reporter(console, common.command);
+    ConsoleReporter reporter = step_reporter(console, common);
     const auto source = source_flags_.options(console.err);
     if (!source) return reporter.fail(source.error(), kExitUsage);
     plan_.source = *source;
@@ -74,8 +90,7 @@ class MigrateCommand : public CliCommand {
       return print_copies(console, common, preview_migration(nodes, plan_, reporter), true,
                           fate_of);
     }
-    const Result<> done = run_migration(nodes, plan_, reporter);
-    return done ? kExitOk : reporter.fail(done.error());
+    return conclude(console, common, reporter, run_migration(nodes, plan_, reporter));
   }
 
  private:
@@ -163,7 +178,7 @@ class CutoverCommand : public CliCommand {
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
-    ConsoleReporter reporter(console, common.command);
+    ConsoleReporter reporter = step_reporter(console, common);
     plan_.source = [this, &console](const std::string& recorded) {
       return source_flags_.options(console.err, recorded);
     };
@@ -175,13 +190,15 @@ class CutoverCommand : public CliCommand {
     }
     const Result<> done = run_cutover(nodes, plan_, reporter);
     if (plan_.dry_run) return preview(console, common, done);
-    if (done) return kExitOk;
-    const Error& error = done.error();
-    if (error.code == ErrorCode::kOutcomeUnknown) return reporter.fail(error, kExitUnknown);
-    return reporter.fail(error, error.code == ErrorCode::kRefused ? kExitUsage : kExitFailed);
+    return conclude(console, common, reporter, done, done ? kExitOk : exit_code_of(done.error()));
   }
 
  private:
+  static int exit_code_of(const Error& error) {
+    if (error.code == ErrorCode::kOutcomeUnknown) return kExitUnknown;
+    return error.code == ErrorCode::kRefused ? kExitUsage : kExitFailed;
+  }
+
   int preview(const Console& console, const CommonFlags& common, const Result<>& checked) const {
     if (!checked) return report_error(console, common, checked.error().text);
     console.out(common.json ? dump({{"ok", true}, {"dry_run", true}, {"replaces_source", reverse_}})
@@ -221,17 +238,17 @@ class MigrateAbortCommand : public CliCommand {
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
-    ConsoleReporter reporter(console, common.command);
+    ConsoleReporter reporter = step_reporter(console, common);
     auto targets = Target::open_all(nodes, common.timeout());
     if (dry_run_) {
       return print_copies(console, common,
                           targets ? preview_abort(*targets) : std::unexpected(targets.error()),
                           false, fate_of);
     }
-    if (!targets) return reporter.fail(targets.error());
+    if (!targets) return conclude(console, common, reporter, std::unexpected(targets.error()));
     const auto complete = abort_migration(*targets);
     if (!complete && complete.error().code == ErrorCode::kOther)
-      return reporter.fail(complete.error());
+      return conclude(console, common, reporter, std::unexpected(complete.error()));
     if (!complete)
       return report_failure(console, common, complete.error(),
                             "The migration may or may not have been aborted");
@@ -240,7 +257,7 @@ class MigrateAbortCommand : public CliCommand {
                     "as well as the users and functions. Before starting another migration, run "
                     "FLUSHALL and FUNCTION FLUSH.",
                     *complete ? "the copied keys" : "an INCOMPLETE copy of the keys"));
-    return kExitOk;
+    return conclude(console, common, reporter, {});
   }
 
  private:

@@ -92,6 +92,7 @@ class NamesTestCase(unittest.TestCase):
         self.collect_json(cluster, "backup --dry_run", "--to", archive, "--keep=7d")
         self.collect_json(cluster, "backup list", "--from", archive)
         self.collect_json(cluster, "backup verify", "--from", archive)
+        self.collect_json(cluster, "restore --plan", "--from", archive)
         self.collect_json(cluster, "restore", "--from", archive, "--out", f"{home}/restored.rdb")
         self.collect_json(cluster, "restore", "--from", f"{home}/missing", "--out", f"{home}/none.rdb", exit_codes=(1,))
         self.collect_json(cluster, "export", "--out", f"{home}/exported.rdb")
@@ -164,9 +165,11 @@ class StableNames(NamesTestCase):
             self.collect_json(cluster, "members promote", "--id=2")
             third = cluster.new_node(3)
             until(third.raft_if_up, 20, "n3 has started")
-            self.collect_json(cluster, "members replace", "--id=2", "--new_id=3", *addresses(third))
+            for command in ("members replace --dry_run", "members replace"):
+                self.collect_json(cluster, command, "--id=2", "--new_id=3", *addresses(third))
             self.collect_json(cluster, "transfer", "--to=3")
-            self.collect_json(cluster, "members remove", "--id=1", "--force")
+            for command in ("members remove --dry_run", "members remove"):
+                self.collect_json(cluster, command, "--id=1", "--force")
             self.collect_json(cluster, "members list")
             second.kill()
             for command in ("status", "doctor"):
@@ -177,12 +180,14 @@ class StableNames(NamesTestCase):
         with ShardedCluster(1, nodes=1, flags=ONE_LEADER) as cluster:
             first = cluster.shards[1]
             cluster.start_shard(2)
-            self.collect_json(cluster, "shards create", cluster.address_of(1), cluster.address_of(2))
-            self.collect_json(cluster, "shards move", "--slots=0-999", "--to=2", "--spool_dir", first.home)
+            for command in ("shards create --dry_run", "shards create"):
+                self.collect_json(cluster, command, cluster.address_of(1), cluster.address_of(2))
+            for command in ("shards move --dry_run", "shards move"):
+                self.collect_json(cluster, command, "--slots=0-999", "--to=2", "--spool_dir", first.home)
             self.collect_json(cluster, "shards rebalance --dry_run")
             self.collect_json(cluster, "shards remove --dry_run", "--shard=2")
             self.collect_json(cluster, "changes create", "{k}changes", "--prefix={k}")
-            for command in ("shards", "shards abort", "status", "events", "members list", "upgrade status", "changes list"):
+            for command in ("shards", "shards abort --dry_run", "shards abort", "status", "events", "members list", "upgrade status", "changes list"):
                 self.collect_json(cluster, command)
             archive = self.collect_backup(cluster, first.home)
             self.collect_json(cluster, "restore --slots=0", "--shard=2", "--from", archive, "--out", f"{first.home}/slot.rdb")
@@ -193,7 +198,11 @@ class StableNames(NamesTestCase):
             for command in ("shards", "doctor"):
                 self.collect_json(cluster, command, "--timeout_ms", round(3000 * TIME_FACTOR), exit_codes=(1,))
             cluster.start_shard(2)
-            self.collect_json(cluster, "shards replace", cluster.address_of(2), "--yes_i_accept_data_loss")
+            for command in ("shards replace --dry_run", "shards replace"):
+                self.collect_json(cluster, command, cluster.address_of(2), "--yes_i_accept_data_loss")
+            self.collect_json(cluster, "shards add", cluster.address_of(3), "--force")
+            self.collect_json(cluster, "shards rebalance", "--spool_dir", first.home)
+            self.collect_json(cluster, "shards remove", "--shard=3", "--spool_dir", first.home)
         self.expect_frozen("shards.txt")
         self.expect_documented_info()
 
@@ -208,6 +217,13 @@ class StableNames(NamesTestCase):
                 self.collect_json(cluster, command, "--from", source.address)
             migrate.kill()
             self.collect_json(cluster, "migrate --dry_run", "--from", source.address)
+            self.collect_json(cluster, "migrate abort")
+            for command in ("migrate", "migrate cutover"):  # the cluster is not empty, and no migration is in progress
+                self.collect_json(cluster, command, "--from", source.address, exit_codes=(1, 2))
+            self.collect_json(cluster, "migrate abort", exit_codes=(1,))
+        with Cluster(1, ONE_LEADER) as cluster:
+            Migrate(self, cluster, "--from", source.address).wait_following()
+            self.collect_json(cluster, "migrate cutover", "--from", source.address)
         self.expect_frozen("migration.txt")
 
 
