@@ -88,7 +88,7 @@ say_next_steps() {
   say "Stop the cluster with $stop"
   # The address of the status page is in the log, because its usual port may have been in use.
   # A log also has the addresses of earlier starts.
-  page="$(for log in "$2"/n*/server.log; do grep -o 'https\?://[0-9.:]*/' "$log" | tail -n 1; done | head -n 1 || true)"
+  page="$(for log in "$2"/n*/server.log; do grep -o 'https\?://[0-9.:]*/' "$log" | tail -n 1; done | sed -n 1p || true)"
   [[ -z "$page" ]] || say "Status page: $page"
 }
 

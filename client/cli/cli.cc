@@ -84,6 +84,8 @@ size_t command_name_word_count(const CliCommandSpec& entry) {
 
 // The error for words that are not a command.
 std::string unknown_command(std::span<const std::string> words) {
+  if (words[0].starts_with('-'))
+    return "the command must come before its flags, as in 'raftkv-cli status --nodes HOST:PORT'";
   std::string possible;
   for (const CliCommandSpec& entry : all_commands()) {
     if (entry.name.starts_with(words[0] + " ")) {
@@ -104,6 +106,19 @@ std::string unknown_command(std::span<const std::string> words) {
   return fmt::format("unknown command '{} {}'; use one of: {}", words[0], words[1], possible);
 }
 
+std::string summary_line(const CliCommandSpec& entry) {
+  return fmt::format("  {:<16}  {}\n", entry.name, entry.summary);
+}
+
+// Lists the commands that begin with this word, such as "members"; empty if there are none.
+std::string subcommands_of(const std::string& word) {
+  std::string text;
+  for (const CliCommandSpec& entry : all_commands()) {
+    if (entry.name.starts_with(word + " ")) text += summary_line(entry);
+  }
+  return text;
+}
+
 // packaging/manuals.py reads this text, and that of command_help().
 std::string overview() {
   std::string text =
@@ -117,7 +132,7 @@ std::string overview() {
   for (const Section& section : kSections) {
     text += fmt::format("\n{}:\n", section.heading);
     for (const CliCommandSpec& entry : std::views::join(section.groups))
-      text += fmt::format("  {:<16}  {}\n", entry.name, entry.summary);
+      text += summary_line(entry);
   }
   return fmt::format("{}{}{}", text, kOverviewEnd, kExitCodes);
 }
@@ -228,7 +243,14 @@ int run_cli(std::span<const std::string> args, const Console& console) {
   const bool help = first == "help";
   const std::span<const std::string> words = help ? args.subspan(1) : args;
   const CliCommandSpec* entry = find_command(words);
-  if (entry == nullptr) return usage_error(console, unknown_command(words), "--help");
+  if (entry == nullptr) {
+    const std::string subcommands = subcommands_of(words[0]);
+    const bool wants_list = words.size() == 1 ? help : words[1] == "--help" || words[1] == "-h";
+    if (subcommands.empty() || !wants_list)
+      return usage_error(console, unknown_command(words), "--help");
+    console.out(subcommands + "\nRun 'raftkv-cli help COMMAND' to list a command's flags.\n");
+    return kExitOk;
+  }
   if (help) {
     const std::string flag = "--help";
     return run_command(*entry, {&flag, 1}, console);

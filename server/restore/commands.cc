@@ -285,9 +285,10 @@ int run_restore(const RestoreArguments& call) {
   if (call.only_plans && (!call.out.empty() || call.shard != 0))
     return report_error("restore", call.json, "--plan cannot be combined with --out or --shard",
                         kExitUsage);
-  if ((call.out.empty() && !call.only_plans) || (!call.until.empty() && call.before_index != 0)) {
-    return report_error("restore", call.json,
-                        "--out is required, and --until cannot be combined with --before_index",
+  if (call.out.empty() && !call.only_plans)
+    return report_error("restore", call.json, "--out is required without --plan", kExitUsage);
+  if (!call.until.empty() && call.before_index != 0) {
+    return report_error("restore", call.json, "--until cannot be combined with --before_index",
                         kExitUsage);
   }
   if (const auto slots = SlotSet::parse(call.slots); !slots)

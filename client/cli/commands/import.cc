@@ -215,7 +215,8 @@ CliCommandSpecs import_commands() {
   return {
       {"import", "import keys from RDB files",
        "Checks the whole file first, and sends nothing if it contains unsupported data. Keys\n"
-       "that already exist are reported and left unchanged, unless you specify --replace.",
+       "that already exist with another value or TTL are reported and left unchanged, unless you\n"
+       "specify --replace. Identical keys count as imported.",
        make_command<ImportCommand>},
   };
 }

@@ -20,7 +20,9 @@ Result<RdbFile> RdbFile::open(const std::string& path) {
   if (!S_ISREG(file_stat.st_mode)) {
     return make_error(
         ErrorCode::kRefused,
-        "not a regular file (pipes are not supported, because the input is read twice)");
+        S_ISDIR(file_stat.st_mode)
+            ? "not a regular file (to turn a backup into an RDB file, use 'raftkv-cli restore')"
+            : "not a regular file (pipes are not supported, because the input is read twice)");
   }
   file.left_ = static_cast<uint64_t>(file_stat.st_size);
   return file;

@@ -114,7 +114,8 @@ TEST_F(CliImport, AFileThatIsNotWhollyRightSendsNothing) {
   run = cli({"import", "/no/such/file"});
   EXPECT_EQ(run.exit_code, kExitFailed);
   EXPECT_THAT(run.err, HasSubstr("could not read /no/such/file: No such file"));
-  EXPECT_THAT(cli({"import", "/tmp"}).err, HasSubstr("not a regular file"));
+  EXPECT_THAT(cli({"import", "/tmp"}).err, HasSubstr("use 'raftkv-cli restore'"));
+  EXPECT_THAT(cli({"import", "/dev/null"}).err, HasSubstr("pipes are not supported"));
   EXPECT_THAT(node.requests_but_info(), IsEmpty());
   EXPECT_EQ(cli({"import"}).exit_code, kExitUsage);
 }

@@ -60,6 +60,15 @@ TEST(CliUsage, HelpOfACommandListsItsFlagsAndTheCommonOnes) {
   }
 }
 
+TEST(CliUsage, HelpForAGroupListsItsCommands) {
+  for (const Args& args : {Args{"help", "upgrade"}, Args{"upgrade", "--help"}}) {
+    const CliRun run = cli(args);
+    EXPECT_EQ(run.exit_code, kExitOk);
+    EXPECT_THAT(run.out, HasSubstr("upgrade status"));
+    EXPECT_THAT(run.out, HasSubstr("upgrade finish"));
+  }
+}
+
 TEST(CliUsage, AWrongCommandLineIsExplainedAndSendsNothing) {
   const auto expect_usage = [](const Args& args, const std::string& part) {
     const CliRun run = cli(args);
@@ -74,6 +83,7 @@ TEST(CliUsage, AWrongCommandLineIsExplainedAndSendsNothing) {
   expect_usage({"help", "pet"}, "unknown command 'pet'");
   expect_usage({"del", "k"}, "unknown command 'del'; use redis-cli");
   expect_usage({"members", "rm"}, "unknown command 'members rm'; use one of: members list");
+  expect_usage({"--nodes", "a:1", "status"}, "the command must come before its flags");
   expect_usage({"members", "--json"}, "'members' requires a subcommand");
   expect_usage({"status", "-h", "127.0.0.1", "-p", "7001"}, "--nodes HOST:PORT");
   expect_usage({"status", "--shard", "0"}, "--shard must be a number from 1 to 32");
