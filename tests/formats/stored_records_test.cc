@@ -169,6 +169,21 @@ TEST(StoredRecords, SidecarProtocol) {
                 sidecar::request_of(sidecar::kReplay, sidecar::kStart, sidecar::kSend), 3);
 }
 
+TEST(StoredRecords, SidecarResumption) {
+  namespace sidecar = resp::sidecar;
+  using Kind = sidecar::FrameKind;
+  std::string frames;
+  for (const Kind kind : {Kind::kMessage, Kind::kCheckpoint, Kind::kSubscribed, Kind::kWatched})
+    frames += sidecar::encode_frame(kind, "body", 1);
+  expect_frozen("sidecar frames", frames, 4);
+  expect_frozen("sidecar feature bits",
+                std::string{sidecar::kResumesWatches, sidecar::kResumesSubscriptions}, 4);
+  expect_frozen("sidecar directives",
+                sidecar::request_of(sidecar::kResume, sidecar::kResubscribe, sidecar::kRewatch), 4);
+  expect_frozen("sidecar subscribe commands", sidecar::encode_request(sidecar::kSubscribeCommands),
+                4);
+}
+
 TEST(StoredRecords, Receipts) {
   server::OnceTable table;
   const server::SessionOpenRecord limits{

@@ -259,6 +259,13 @@ class ChangedFiles(WithFiles):
             text = re.sub(r"(?<=-time )-?\d+|[0-9a-f]{40}", "*", (self.home / f"raftkv-data/.{name}").read_text()).replace(" \n", "\n")
             self.assertEqual(text.splitlines(), (FIXTURES / f"version-4/{name}.txt").read_text().splitlines())
 
+    def test_the_name_of_an_instance_is_frozen(self):
+        """A release that chose another name would miss the node's data."""
+        (self.home / "logs").mkdir()
+        self.start("--dbfilename", "shop.rdb", "--appenddirname", "logs/shop", "--appendfilename", "shop.aof")
+        name = "shop.rdb+logs+shop+shop.aof"
+        self.assertEqual((self.home / f"raftkv-data-{name}/.redis-style").read_text(), name)
+
     def test_a_new_directory_beside_another_is_announced(self):
         with self.running("--save", "") as node:
             self.assertEqual(call("SET", "own", 1), "OK")
