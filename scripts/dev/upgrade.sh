@@ -7,7 +7,8 @@
 #   --from COMMIT   the old release, which is built in build-old/; default: the newest release whose commit
 #                   CHANGELOG.md names, or else this tree
 #
-# RAFTKV_OLD_SERVER=FILE uses this program as the old release.
+# RAFTKV_OLD_SERVER=FILE uses this program as the old release. With --sidecar, proxies of both releases keep running
+# throughout the upgrade, so the old raftkv-cli must be in the same directory.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
@@ -20,6 +21,8 @@ esac
 [[ -n "$from" ]] || from="$(awk '/^Released from commit/ { gsub(/[`.]/, ""); print $4; exit }' "$ROOT/CHANGELOG.md")"
 say "Upgrading from ${RAFTKV_OLD_SERVER:-${from:-this tree}}"
 if [[ -z "${RAFTKV_OLD_SERVER:-}" && -n "$from" ]]; then
-  RAFTKV_OLD_SERVER="$("$ROOT/scripts/dev/old_server.sh" "$from")"
+  targets=()
+  [[ " $* " != *" --sidecar "* ]] || targets=(raftkv-cli)
+  RAFTKV_OLD_SERVER="$("$ROOT/scripts/dev/old_server.sh" "$from" "${targets[@]}")"
 fi
 exec "$ROOT/scripts/dev/chaos.sh" --upgrade_from "${RAFTKV_OLD_SERVER:-$(build_dir)/raftkv-server}" "$@"

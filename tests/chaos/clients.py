@@ -1,6 +1,7 @@
 """The load: programs with clients, each of which writes a history of its own."""
 
 import contextlib
+import itertools
 import json
 import os
 import shutil
@@ -79,7 +80,7 @@ class Load:
         self._bundled(FOLLOWING_CLIENTS)
         self.start_ns -= DISTANT_EPOCHS * EPOCH_MS * 1_000_000
         self.environment.pop("RAFTKV_CACERT", None)  # TLS begins at the proxy
-        for address, library in zip(addresses, ("ioredis", "node-redis"), strict=True):
+        for address, library in zip(addresses, itertools.cycle(("ioredis", "node-redis"))):
             for _ in range(3):
                 self._redis_py("sidecar", nodes=address)
             self._node(library, 5, nodes=address, sidecar=True)

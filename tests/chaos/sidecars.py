@@ -6,6 +6,7 @@ from pathlib import Path
 
 from tests.chaos.clients import FOLLOWING_CLIENTS
 from tests.chaos.subscribers import Subscribers
+from tests.harness.cluster import CLI
 from tests.harness.sidecar import Sidecar
 
 PROXIES = 2
@@ -18,7 +19,10 @@ NOT_HIDDEN = ("unknown_outcomes", "refused_commands", "unresumable_connections",
 @contextlib.contextmanager
 def running(run, cluster):
     """Yields the addresses of the proxies, and the Subscribers. Afterwards checks their metrics, and saves their logs."""
-    proxies = [Sidecar(cluster, "--outcome_timeout_ms", OUTCOME_TIMEOUT_MS) for _ in range(PROXIES)]
+    programs = [CLI] * PROXIES
+    if run.options.upgrade_from:  # installing a release does not restart the proxies
+        programs.append(Path(run.options.upgrade_from).with_name("raftkv-cli"))
+    proxies = [Sidecar(cluster, "--outcome_timeout_ms", OUTCOME_TIMEOUT_MS, program=program) for program in programs]
     with contextlib.ExitStack() as stack:
         for proxy in proxies:
             proxy.environment = os.environ  # with --secure: the user of the load, not the administrator

@@ -13,13 +13,14 @@ from tests.harness.wire import Connection
 
 class Sidecar:
     """A context manager that waits until the proxy is ready. The proxy logs in as the cluster's user. `flags` are
-    further arguments, such as for TLS. `path`: a Unix socket to listen on. `nodes`: replaces the cluster's addresses."""
+    further arguments, such as for TLS. `path`: a Unix socket to listen on. `nodes`: replaces the cluster's addresses.
+    `program`: the raftkv-cli of another release."""
 
-    def __init__(self, cluster, *flags, path=None, nodes=None):
+    def __init__(self, cluster, *flags, path=None, nodes=None, program=CLI):
         self.port = free_port_base(1)
         self.address = path or (HOST, self.port)
         self.http_address = f"{HOST}:{self.port + HTTP_OFFSET}"
-        self.command = [CLI, "proxy", "--listen", path or f"{HOST}:{self.port}", "--http", self.http_address]
+        self.command = [program, "proxy", "--listen", path or f"{HOST}:{self.port}", "--http", self.http_address]
         if TIME_FACTOR > 1 and "--outcome_timeout_ms" not in str(flags):  # the election timeout is multiplied too
             self.command.append(f"--outcome_timeout_ms={round(30_000 * TIME_FACTOR)}")
         self.command += ["--nodes", nodes or cluster.node_list, *map(str, flags)]
