@@ -6,7 +6,9 @@ import re
 from pathlib import Path
 
 import cmarkgfm
+from mkdocs.structure.files import File
 
+CHANGELOG = "CHANGELOG.md"  # the only page from outside docs/
 HEADING = re.compile(r"<h\d.*?</h\d>")
 LINK = re.compile(r"\[([^\]]*)\]\(([^)#\s]+)[^)\s]*\)")
 TABLE = re.compile(r"<table>.*?</table>", re.DOTALL)
@@ -21,7 +23,7 @@ def github_anchor(heading, separator):
 def navigation_of(text, level):
     """The pages that the text links to, grouped by its headings from this level down."""
     introduction, *sections = text.split(f"\n{'#' * level} ")
-    pages = dict.fromkeys(target for _, target in LINK.findall(introduction))
+    pages = dict.fromkeys(target.removeprefix("../") for _, target in LINK.findall(introduction))
     return [*pages, *({section.splitlines()[0]: navigation_of(section, level + 1)} for section in sections)]
 
 
@@ -33,17 +35,28 @@ def on_config(config):
     return config
 
 
+def on_files(files, config):
+    files.append(File(CHANGELOG, Path(config["docs_dir"]).parent, config["site_dir"], config["use_directory_urls"]))
+    return files
+
+
 def on_page_markdown(markdown, page, config, **_):
     """Replaces links to files outside the manual with their paths in the source tree, and file names of pages with their titles."""
 
     def replace(link):
-        path = posixpath.normpath(posixpath.join("docs", posixpath.dirname(page.file.src_uri), link[2]))
+        if page.file.src_uri == CHANGELOG:
+            path, relocated = link[2], link[0].replace("](docs/", "](")
+        else:
+            path = posixpath.normpath(posixpath.join("docs", posixpath.dirname(page.file.src_uri), link[2]))
+            relocated = link[0]
+        if path == CHANGELOG:
+            return link[0].replace("](../", "](")
         if not path.startswith("docs/"):
             return f"{link[1]} (`{path}`)"
         if not link[1].endswith(".md"):
-            return link[0]
+            return relocated
         title = Path(config["docs_dir"], "..", path).read_text(encoding="utf-8").partition("\n")[0].removeprefix("# ")
-        return link[0].replace(link[1], title, 1)
+        return relocated.replace(link[1], title, 1)
 
     return LINK.sub(replace, markdown)
 
