@@ -144,6 +144,8 @@ void Replica::on_shard_message(std::string_view envelope) {
       return pub_sub_.on_message(received->from, received->message);
     case SideMessageType::kLogPosition:
       return gossip_.on_log_position(*received, body);
+    case SideMessageType::kLeaderHint:
+      return gossip_.on_leader_hint(received->from, body);
     case SideMessageType::kSharedStateRequest:
       return gossip_.on_shared_state_request(received->from);
     case SideMessageType::kSharedState:

@@ -393,6 +393,20 @@ TEST_F(ShardMessages, LogPosition) {
   expect_frozen("shard log position", check.position_message(2, false), 3);
 }
 
+TEST_F(ShardMessages, LeaderHint) {
+  Topology with_one_node = topology();
+  with_one_node.shards.at(2).nodes.resize(1);
+  create();
+  t.node.depose();
+  exchange();
+  std::string gossip(1, static_cast<char>(SideMessageType::kTopology));
+  put_text(gossip, with_one_node.encode());
+  gossip.append(5, '\0');  // the remaining fields are 0 or empty
+  ShardPeers(s.node.replica().consensus(), s.state().shard()).send({2, 1}, gossip);
+  exchange();
+  expect_frozen("shard leader hint", last(SideMessageType::kLeaderHint), 4);
+}
+
 TEST_F(ShardMessages, RivalNotice) {
   create();
   Shard& restored = restore(s);

@@ -36,6 +36,7 @@ enum class SideMessageType : uint8_t {
   kProbe = 48,
   kLogPosition = 49,  // shard/revert_check.h
   kRivalNotice = 50,  // shard/rival_clusters.h
+  kLeaderHint = 51,   // shard/gossip.h
 };
 
 }  // namespace raftkv::server

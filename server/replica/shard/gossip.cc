@@ -144,11 +144,12 @@ void Gossip::on_topology(const ShardPeers::Received& received, std::string_view 
   const auto abandoned_slots = SlotSet::parse(in.text("abandoned slots"));
   const uint64_t heard_shards = in.varint("heard shards");
   const std::string_view summary = in.text("summary");
-  if (in.failed() || !theirs || !theirs->validate() || !abandoned_slots || !is_active()) return;
+  if (in.failed() || !theirs || !theirs->validate() || !abandoned_slots) return;
   const auto [number, id] = received.from;
   const ShardInfo* sender = theirs->find(number);
   if (sender == nullptr || sender->find(id) == nullptr) return;
   const ShardNode node = *sender->find(id);
+  if (!is_active()) return send_leader_hint(number, node, *theirs);
   forget_outdated();
   if (!received.listed) return on_unlisted_topology(received, node, *theirs);
   const uint64_t own_version = shard_.record().shared_version;
@@ -188,6 +189,36 @@ void Gossip::on_topology(const ShardPeers::Received& received, std::string_view 
   if (contact.topology) theirs->merge(*contact.topology);
   contact.topology = *std::move(theirs);
   has_news_ = true;
+}
+
+// If two shards elect new members while they are out of contact, each leader gossips only to the
+// other's followers. Without a hint, the two leaders would never find each other.
+void Gossip::send_leader_hint(uint32_t shard, const ShardNode& node, const Topology& theirs) {
+  const Member* member = members_.find(consensus_.leader());
+  const ShardInfo* listed = theirs.find(shard_.number());
+  if (member == nullptr || member->id == consensus_.id() || listed == nullptr) return;
+  const ShardNode leader = shard_node_of(consensus_.ports().reached(*member));
+  if (std::ranges::count(listed->nodes, leader) != 0) return;
+  std::string message = begin_message(SideMessageType::kLeaderHint);
+  put_varint(message, leader.id);
+  put_text(message, leader.peer_host);
+  put_varint(message, leader.peer_port);
+  peers_.send(shard, node, message);
+}
+
+// A hint only adds a destination for the gossip, so it needs no verification.
+void Gossip::on_leader_hint(ShardPeer from, std::string_view bytes) {
+  WireReader in(bytes);
+  const uint64_t id = in.varint("id");
+  const std::string_view host = in.text("peer host");
+  const uint64_t port = in.varint("peer port");
+  if (in.failed() || id >> ShardPeer::kNodeBits != 0 || !std::in_range<uint16_t>(port) ||
+      !is_active()) {
+    return;
+  }
+  forget_outdated();
+  contacts_.at(from.shard).hinted_leader = {
+      .id = id, .peer_host = std::string(host), .peer_port = static_cast<uint16_t>(port)};
 }
 
 // False while the shard is still heard at a listed address. The sender then gets only the position
@@ -515,6 +546,8 @@ void Gossip::send() {
     }
     if (contact.new_address && contact.new_address->refused_us == 0)
       send_to(contact.new_address->node);
+    if (const auto hinted = std::exchange(contact.hinted_leader, {}); hinted && is_silent(number))
+      send_to(*hinted);
   }
 }
 

@@ -40,6 +40,7 @@ class Gossip {
   // Each takes the message after its type.
   void on_topology(const ShardPeers::Received& received, std::string_view bytes);
   void on_log_position(const ShardPeers::Received& received, std::string_view bytes);
+  void on_leader_hint(ShardPeer from, std::string_view bytes);
   void on_shared_state_request(ShardPeer from);
   void on_shared_state(ShardPeer from, std::string_view bytes);
 
@@ -102,6 +103,7 @@ class Gossip {
     uint64_t node = 0;
     raft::MonotonicUs listed_address_us = 0;  // when it was last heard from a listed address
     std::optional<NewAddress> new_address{};
+    std::optional<ShardNode> hinted_leader{};  // gets the next topology; has only a peer address
     std::optional<ShardSummary> summary{};
     // These two wait for the log.
     std::optional<Topology> topology{};
@@ -128,6 +130,7 @@ class Gossip {
   bool is_outdated();
   void check_coverage();
   void forget_outdated();
+  void send_leader_hint(uint32_t shard, const ShardNode& node, const Topology& theirs);
   bool admit_new_address(uint32_t shard, const ShardNode& node);
   void on_unlisted_topology(const ShardPeers::Received& received, const ShardNode& node,
                             const Topology& theirs);

@@ -7,7 +7,7 @@ import subprocess
 import unittest
 from pathlib import Path
 
-from tests.harness.cluster import Cluster, until
+from tests.harness.cluster import ONE_LEADER, Cluster, until
 from tests.harness.firewall import Firewall
 from tests.harness.shards import ShardedCluster, shard_state
 from tests.harness.wire import moved_to
@@ -26,6 +26,30 @@ class Procedures(unittest.TestCase):
         until(lambda: self.sharded.run_cli("doctor").returncode == 0, 20, "the doctor finds nothing", pause=0.2)
         self.assertEqual([self.sharded.call("GET", key) for key in self.keys], [b"v", b"v"])
         self.assertEqual(self.shards[2].call("ACL", "SETUSER", secrets.token_hex(4)), "OK")
+
+    def elect_new_member(self, number):
+        shard = self.shards[number]
+        node = shard.new_node(2)
+        until(node.raft_if_up, 20, "n2 has started")
+        for command in ("members", "add", "--id=2", "--client=%s:%d" % node.address, f"--peer={node.host}:{node.peer_port}"), ("transfer", "--to=2"):
+            done = shard.run_cli(*command, f"--shard={number}")
+            self.assertEqual(done.returncode, 0, done.stderr)
+
+    def test_shards_that_elect_new_members_while_out_of_contact_find_each_other(self):
+        self.start(flags=ONE_LEADER, spare=1)
+        self.shards[2].nodes[0].kill()
+        self.elect_new_member(1)
+        for node in self.shards[1].nodes:
+            node.pause()
+        self.shards[2].nodes[0].start()
+        self.shards[2].wait_leader()
+        self.elect_new_member(2)
+        for node in self.shards[1].nodes:
+            node.resume()
+        for shard in self.shards.values():
+            until(lambda: shard_state(shard)["record"].count("\nnode 2 ") == 2, 20, "the shard knows both new members")
+        self.assertEqual([shard.wait_leader().id for shard in self.shards.values()], [2, 2])
+        self.assertEqual(self.shards[2].call("ACL", "SETUSER", "alice"), "OK")
 
     def change_addresses(self, *numbers):
         moved = {number: Cluster(1, self.shards[number].flags, self.shards[number].home) for number in numbers}
