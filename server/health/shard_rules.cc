@@ -110,7 +110,9 @@ Finding silent_shard_finding(const ShardStatus& shard, const ShardLink& link) {
   }
   return {slots != 0 ? Severity::kError : Severity::kWarning, Rule::kShardSilent, 0, what,
           fmt::format("Check that shard {} has a leader and has joined the cluster, and that the "
-                      "shards can reach each other's peer ports.",
+                      "shards can reach each other's peer ports. If the members or addresses of "
+                      "both shards have changed, run 'raftkv-cli shards create' with one address "
+                      "per shard.",
                       link.shard)};
 }
 

@@ -206,7 +206,7 @@ void Gossip::send_leader_hint(uint32_t shard, const ShardNode& node, const Topol
   peers_.send(shard, node, message);
 }
 
-// A hint only adds a destination for the gossip, so it needs no verification.
+// The address needs no verification, because it only adds a destination for the gossip.
 void Gossip::on_leader_hint(ShardPeer from, std::string_view bytes) {
   WireReader in(bytes);
   const uint64_t id = in.varint("id");

@@ -36,7 +36,8 @@ class Procedures(unittest.TestCase):
             self.assertEqual(done.returncode, 0, done.stderr)
 
     def test_shards_that_elect_new_members_while_out_of_contact_find_each_other(self):
-        self.start(flags=ONE_LEADER, spare=1)
+        # The pause must not cause an election: if node 1 won it, the shards would reconnect without a hint.
+        self.start(flags=[*ONE_LEADER, "--election_timeout_ms=30000"], spare=1)
         self.shards[2].nodes[0].kill()
         self.elect_new_member(1)
         for node in self.shards[1].nodes:
