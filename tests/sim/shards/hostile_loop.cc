@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/shard/mover_frames.h"
+#include "storage/snapshot/rdb/shift_expiry.h"
 
 namespace raftkv::sim {
 namespace {
@@ -60,15 +61,24 @@ std::vector<data::StreamId> ids_of_entries_and_groups(const data::Stream& stream
   return ids;
 }
 
-auto contents_of_slots(const server::StateMachine& state, const SlotSet& slots, data::TimeMs now) {
-  std::map<std::string_view, std::vector<data::StreamId>> streams;
-  data::DigestSum others(now);
+// Uses Unix times throughout, because the stored times of two shards differ after a clock reset.
+auto contents_of_slots(const server::StateMachine& state, const SlotSet& slots, int64_t unix_ms) {
+  using Key = std::pair<uint32_t, std::string_view>;
+  const data::TimeMs epoch = state.unix_epoch();
+  std::map<Key, std::vector<data::StreamId>> streams;
+  std::map<Key, std::pair<int64_t, std::string>> others;
   test::for_each_entry_in(state, slots, [&](uint32_t database, const data::Entry& entry) {
-    if (data::type_of(entry) != data::Type::kStream) return others.add(entry, database);
-    streams[data::key_of(entry)] = ids_of_entries_and_groups(data::view_of<data::Stream>(&entry));
+    const Key key{database, data::key_of(entry)};
+    const data::TimeMs expiry = data::expiry_of(entry);
+    if (data::is_due(expiry, unix_ms + epoch)) return;
+    if (data::type_of(entry) == data::Type::kStream) {
+      streams[key] = ids_of_entries_and_groups(data::view_of<data::Stream>(&entry));
+    } else {
+      others[key] = {storage::shift_expiry(expiry, -epoch),
+                     storage::dump_value(data::share(entry), epoch).str()};
+    }
   });
-  while (others.work(UINT64_MAX)) continue;
-  return std::pair(std::move(streams), others.sum());
+  return std::pair(std::move(streams), std::move(others));
 }
 
 }  // namespace
@@ -254,8 +264,9 @@ Step HostileLoop::hand_off() {
     keys_equal_.reset();
     SimNode* const target = sharded_.current_leader(move_.plan.to);
     if (target == nullptr) return;
-    const data::TimeMs now = source.replica().consensus().log_now_ms();
-    keys_equal_ = contents_of_slots(source.replica().state(), move_.plan.slots, now) ==
+    const server::StateMachine& state = source.replica().state();
+    const int64_t now = source.replica().consensus().log_now_ms() - state.unix_epoch();
+    keys_equal_ = contents_of_slots(state, move_.plan.slots, now) ==
                   contents_of_slots(target->replica().state(), move_.plan.slots, now);
   };
   const auto replied = [this](const Reply& reply) -> std::string {
