@@ -360,9 +360,13 @@ class Loading(InFolder):
 
     @pytest.mark.timing
     def test_every_probe_is_answered_within_a_second_until_the_replay_has_ended(self):
-        with self.running("--save", ""):
-            for _ in range(150):
-                call("EVAL", "for i = 1, 100 do redis.call('BITOP', 'NOT', 'b', 'a') redis.call('SETRANGE', 'a', 1e6, i) end", 0)
+        node = self.start("--save", "")
+        # The replay takes as long as the writes, on any machine. A much longer log would trigger a snapshot.
+        end = time.monotonic() + 3
+        while time.monotonic() < end:
+            call("EVAL", "for i = 1, 100 do redis.call('BITOP', 'NOT', 'b', 'a') redis.call('SETRANGE', 'a', 1e6, i) end", 0)
+        node.kill()  # a clean shutdown may take a snapshot too
+        node.wait()
         self.start("--save", "", awaited="")
         progress = set()
 
