@@ -19,11 +19,13 @@ def health_check():
     return found.group(2), int(found.group(1))
 
 
-def healthy(port):
+def healthy(port, patient=True):
+    """A caller that expects the check to time out is not `patient`, because it would wait for the whole extended limit."""
     command, seconds = health_check()
+    limit = patience(seconds) if patient else seconds
     environment = {**os.environ, "RAFTKV_PORT": str(port)}
     try:
-        done = subprocess.run(["sh", "-c", command], env=environment, capture_output=True, timeout=patience(seconds))
+        done = subprocess.run(["sh", "-c", command], env=environment, capture_output=True, timeout=limit)
     except subprocess.TimeoutExpired:
         return False
     return done.returncode == 0
@@ -38,7 +40,7 @@ class Health(ClusterTestCase):
         first, second = self.cluster.followers()
         until(lambda: healthy(leader.port), 20, "a node is healthy for a check that has no password")
         first.pause()
-        self.assertFalse(healthy(first.port), "it stands still")
+        self.assertFalse(healthy(first.port, patient=False), "it stands still")
         first.kill()
         self.assertFalse(healthy(first.port), "it is down")
         second.kill()
