@@ -159,7 +159,8 @@ void Evictor::sample_keys(uint32_t database, data::TimeMs now) {
   if (evictable * kVisitsPerSample >= keyspace.size()) {
     const size_t visited_max = std::min(keyspace.size(), kVisitsPerSample * wanted);
     // Neighbours in the hash table are as good as random keys.
-    for (uint64_t cursor = random_.next(); found < wanted && visited < visited_max;)
+    uint64_t cursor = random_.next();
+    while (found < wanted && visited < visited_max)
       cursor = keyspace.scan(cursor, wanted - found, std::cref(visit));
   }
   if (found < wanted)

@@ -134,7 +134,7 @@ const UnsupportedType* find_unsupported_type(uint8_t code) {
 }  // namespace
 
 std::optional<bool> skip_container(uint8_t code, RdbInput& in) {
-  enum Code : uint8_t {
+  enum class Code : uint8_t {
     kSet = 2,
     kHash = 4,
     kSortedSet = 5,
@@ -146,23 +146,23 @@ std::optional<bool> skip_container(uint8_t code, RdbInput& in) {
     kSetListpack = 20,
     kStreamWithActiveTimes = 21
   };
-  switch (code) {
-    case kIntset:
-    case kHashListpack:
-    case kSortedSetListpack:
-    case kSetListpack:
+  switch (static_cast<Code>(code)) {
+    case Code::kIntset:
+    case Code::kHashListpack:
+    case Code::kSortedSetListpack:
+    case Code::kSetListpack:
       return skip_fields(in, "s");
-    case kSet:
+    case Code::kSet:
       return skip_list(in, "s");
-    case kHash:
+    case Code::kHash:
       return skip_list(in, "ss");
-    case kSortedSet:
+    case Code::kSortedSet:
       return skip_list(in, "s8");
-    case kQuicklist:
+    case Code::kQuicklist:
       return skip_list(in, "ls");
-    case kStream:
+    case Code::kStream:
       return skip_stream(in, "s8");
-    case kStreamWithActiveTimes:
+    case Code::kStreamWithActiveTimes:
       return skip_stream(in, "s88");
     default:
       return std::nullopt;
