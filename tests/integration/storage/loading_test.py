@@ -14,7 +14,7 @@ import pytest
 
 from tests.chaos.chaos_cluster import preloading
 from tests.harness.certificates import Authority
-from tests.harness.cluster import HOST, Cluster, patience, until
+from tests.harness.cluster import HOST, SANITIZED, Cluster, patience, until
 from tests.harness.in_folder import READY, InFolder, call
 from tests.harness.recover import run_recover
 from tests.harness.shards import ShardedCluster
@@ -361,10 +361,13 @@ class Loading(InFolder):
     @pytest.mark.timing
     def test_every_probe_is_answered_within_a_second_until_the_replay_has_ended(self):
         node = self.start("--save", "")
+        # A script is atomic, so a probe waits for it. A sanitizer makes this one up to 100 times slower.
+        rounds = 2 if SANITIZED else 100
+        script = f"for i = 1, {rounds} do redis.call('BITOP', 'NOT', 'b', 'a') redis.call('SETRANGE', 'a', 1e6, i) end"
         # The replay takes as long as the writes, on any machine. A much longer log would trigger a snapshot.
         end = time.monotonic() + 3
         while time.monotonic() < end:
-            call("EVAL", "for i = 1, 100 do redis.call('BITOP', 'NOT', 'b', 'a') redis.call('SETRANGE', 'a', 1e6, i) end", 0)
+            call("EVAL", script, 0)
         node.kill()  # a clean shutdown may take a snapshot too
         node.wait()
         self.start("--save", "", awaited="")
