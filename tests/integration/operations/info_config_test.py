@@ -104,10 +104,11 @@ class InfoAndConfig(ClusterTestCase):
                 def timer():
                     with open("/proc/net/tcp") as table:
                         rows = [row.split() for row in table]
-                    # The kernel shows 01 instead while the reply is not acknowledged.
-                    return [row[5][:2] for row in rows if [row[1][-5:], row[2][-5:]] == ends and row[5][:2] != "01"]
+                    # The kernel shows 01 instead while the reply is not acknowledged. It may also list a socket twice
+                    # while other sockets are being opened.
+                    return {row[5][:2] for row in rows if [row[1][-5:], row[2][-5:]] == ends} - {"01"}
 
-                return until(timer, 20, "the socket is idle") == ["02"]
+                return until(timer, 20, "the socket is idle") == {"02"}
 
         ports = (self.leader.port, self.leader.single_port)
         self.assertEqual(list(map(has_keepalive, ports)), [True, True])
