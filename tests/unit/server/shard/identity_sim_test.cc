@@ -99,15 +99,19 @@ class IdentityWorld final : public Clusters {
     if (choice < 40) return operate();
     if (choice < 58) return import_.feed ? hand_off() : begin_move();
     if (choice < 68) return pass_ms(static_cast<int>(below(1200)));
-    if (choice < 76) return delay(any_group(), any_group());
+    if (choice < 76) {
+      const Shard& from = any_group();  // platforms evaluate arguments in different orders
+      return delay(from, any_group());
+    }
     if (choice < 79) return drop();
     if (choice < 84) return mend();
     if (choice < 86) return fail_over(any_group());
     if (choice < 89) return operation_.reset();
+    Shard& group = any_group();
     if (choice < 93) {
-      ask(any_group(), fmt::format("ACL SETUSER user{}", below(3)));
+      ask(group, fmt::format("ACL SETUSER user{}", below(3)));
     } else {
-      call(any_group().client, {"RAFT.SHARD", "LEARN", any_group().record().topology.encode()});
+      call(group.client, {"RAFT.SHARD", "LEARN", any_group().record().topology.encode()});
     }
   }
 
@@ -146,7 +150,9 @@ class IdentityWorld final : public Clusters {
         below(3) == 0) {
       list_group(run.granted, number, {.nodes = known.find(number)->nodes}, random_());
     } else if ((run.candidate = find_candidate(number))) {
-      run.granted = offer(*run.candidate, run.granted);
+      // Random, as in raftkv-cli. The revert check identifies a pair of grants by the XOR of their
+      // tokens, which consecutive numbers often share.
+      run.granted = offer(*run.candidate, run.granted, random_());
     } else {
       return;
     }

@@ -16,6 +16,7 @@
 #include <array>
 #include <iterator>
 #include <list>
+#include <optional>
 #include <set>
 #include <span>
 #include <sstream>
@@ -301,8 +302,8 @@ class Clusters : public testing::Test {
   // It is down until it is put into `groups` again.
   void stop(Shard& shard) { std::erase(groups, &shard); }
   // Lists `candidate` with a new grant, and has it send its offer.
-  Topology offer(Shard& candidate, Topology known) {
-    list_group(known, candidate.number, candidate.info(), ++last_token_);
+  Topology offer(Shard& candidate, Topology known, std::optional<uint64_t> token = {}) {
+    list_group(known, candidate.number, candidate.info(), token.value_or(++last_token_));
     call(candidate.client,
          {"RAFT.SHARD", "OFFER", std::to_string(candidate.number), known.encode()});
     return known;
