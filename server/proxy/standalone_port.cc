@@ -197,6 +197,7 @@ void StandalonePort::dial_leader() {
   if (!listens() || leader_.id == 0 || leader_.here || dial_ != 0) return;
   auto leader = peers_.proxy_request(leader_.id);
   if (!leader) return dial_failed(leader.error());
+  dial_began_ms_ = uv_now(loop_);
   dial_ = dialer_->dial(std::move(*leader), [this](const Dialer::Outcome& result) {
     dial_ = 0;
     return result ? dialled(result->stream) : dial_failed(result.error());
@@ -208,8 +209,10 @@ void StandalonePort::dialled(std::unique_ptr<FrameStream>& stream) {
   clear_failures();
   if (link_ != nullptr) {
     const std::optional<uint64_t> silent_ms = link_->unanswered_ms();
-    // The leader may be running a long command. Clients go on waiting for it.
-    if (silent_ms >= kTickMs) leader_last_reached_ms_ = uv_now(loop_);
+    // If the whole handshake has overtaken a request, the leader may be running a long command.
+    // Clients go on waiting for it. A later request may merely be in transit.
+    if (silent_ms >= std::max(kTickMs, uv_now(loop_) - dial_began_ms_))
+      leader_last_reached_ms_ = uv_now(loop_);
     if (silent_ms < kSilentLinkMs) return;
     for (auto& [relay, entry] : proxies_) {
       if (relay->is_opening()) relay->end(kDrainMs);

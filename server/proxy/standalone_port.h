@@ -166,6 +166,7 @@ class StandalonePort final : private Relay::Owner, private ProxyLink::Owner {
 
   ProxyLink* link_ = nullptr;                 // to last_known_, for new clients; null: none
   Dialer::Id dial_ = 0;                       // 0: none is in flight
+  uint64_t dial_began_ms_ = 0;                // of that dial
   uint64_t retry_at_ms_ = 0;                  // clients wait until then, after a failure
   uint64_t leader_last_reached_ms_ = 0;       // when the leader took the last client
   uint64_t slow_tick_ms_ = 0;                 // when the work of once a second was done last

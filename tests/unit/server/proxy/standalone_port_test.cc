@@ -449,6 +449,19 @@ TEST_F(ProxyTest, ALinkBringsNoClientsUnlessTheMessagesOfItsProcessAreAccepted) 
   EXPECT_EQ(places_[1].stats.connections_received, 0u);
 }
 
+// On a slow network, a request is often unanswered when a dial completes. That must not be mistaken
+// for a long command, for which clients would go on waiting.
+TEST_F(ProxyTest, AClientThatADistantLeaderKeepsRefusingIsDisconnected) {
+  loop_.end_of_turn = [flush = loop_.end_of_turn] {
+    flush();
+    uv_sleep(25);
+  };
+  places_[1].impostor = PeerProcess{.node_id = 2, .run = 2};
+  lead(1, 5);
+  Socket& client = connect(2);
+  EXPECT_TRUE(until([&] { return client.ended; }));
+}
+
 TEST(ProxiedClient, KeepsItsIdentityOnTheWayToTheLeader) {
   const std::string bytes = encode_client_source({.address = "10.0.0.7:51234",
                                                   .local_address = "10.0.0.1:6379",
