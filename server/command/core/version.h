@@ -7,7 +7,7 @@
 namespace raftkv::server {
 
 using resp::kRedisVersion;
-inline constexpr char kRaftkvVersion[] = "1.2.0";
+inline constexpr char kRaftkvVersion[] = "1.3.0";
 // Whether the server was optimized by a profile (docs/reference/platforms.md).
 #ifdef RAFTKV_PGO
 constexpr char kRaftkvBuild[] = "pgo";
