@@ -127,7 +127,12 @@ class Clusters : public testing::Test {
     exchange();
   }
   void exchange() {
+    const size_t delivered_max = delivered.size() + 10'000;
     for (bool more = true; more;) {
+      if (delivered.size() > delivered_max) {
+        ADD_FAILURE() << "the shards answer each other endlessly";
+        return drop();
+      }
       more = false;
       for (Shard* from : groups) from->settle();
       for (Shard* from : groups) {
