@@ -9,7 +9,8 @@
 #                     for the guarantees, examples and features in the README
 #   --ci              all other unit tests and functional cases. Some need root, npm or micromamba
 #   --timing          the cases that assert elapsed time. They run one at a time, and need an idle machine
-#   --release         the release checks, which take hours: campaigns, sanitizers, mutants, packages, upgrades
+#   --release         the release checks, which take hours: campaigns, sanitizers, mutants, packages, upgrades.
+#                     --release --gate runs those that every release must pass
 #   --long            only the test cases among the release checks
 #
 #   NAME              only the tests that have NAME in the path of their file: hash, server/peer, failover, unit. Any

@@ -1,4 +1,5 @@
-# The release checks, which scripts/dev/release_checks.py lists. See docs/internals/release-checks.md.
+# The release checks, which scripts/dev/release_checks.py lists: the gate every night, and each other check once a week.
+# A manual run includes all checks. See docs/internals/release-checks.md.
 name: nightly
 on:
   schedule:
@@ -17,7 +18,8 @@ jobs:
       - uses: actions/checkout@v4
       - id: list
         run: |
-          jobs="$(scripts/dev/release_checks.py --matrix)"
+          [ "$GITHUB_EVENT_NAME" != schedule ] || night="--night=$(date -u +%u)"
+          jobs="$(scripts/dev/release_checks.py --matrix ${night:+"$night"})"
           echo "jobs=$jobs" >>"$GITHUB_OUTPUT"
 
   check:

@@ -1,7 +1,8 @@
 #!/usr/bin/python3 -B
 """Runs the checks that a release must pass, and skips those that have already passed at this commit.
 
-Logs and results are kept in build-checks/. See docs/internals/release-checks.md.
+A release needs --gate, then --due, then --record. Logs and results are kept in build-checks/.
+See docs/internals/release-checks.md.
 
 Exit code 0: all selected checks have passed at this commit; 1: a check failed; 3: no check failed, but some did not run,
 or ran on a modified tree.
@@ -26,6 +27,7 @@ ROOT = Path(__file__).resolve().parents[2]
 PROGRESS_INTERVAL_S = 60
 CLEANUP_S_MAX = 30
 PR_SET_CHILD_SUBREAPER = 36
+ROTATION_NIGHTS = 7
 
 # What a check may need but cannot install, and the shell command that detects it.
 PROBES = {
@@ -40,9 +42,32 @@ PROBES = {
     "the Git history": "[[ $(git rev-parse --is-shallow-repository) == false ]]",
 }
 
+# The files whose change makes a check due, as Git pathspecs. The checks of the gate run for every release instead.
+GATE = "gate"
+AREAS = {
+    "product": "base client raft resp server storage",
+    "build": "*CMakeLists.txt CMakePresets.json scripts/cmake scripts/packages.txt base/math packaging/tarball",
+    "changes": "client/changes server/replica/*change* tests/sim/changes",
+    "commands": "resp server/command server/lua storage/data tests/compat",
+    "consensus": "raft server/replica server/session storage/log tests/linearizability tests/mutants tests/sim",
+    "containers": "docker packaging/helm packaging/kubernetes tests/containers tests/kubernetes",
+    "formats": "raft/codec.* server/replica/format storage/archive storage/data/cluster_version.* storage/snapshot tests/formats",
+    "memory": "base/memory* server/replica/memory storage/data storage/snapshot tests/scale tests/soak",
+    "migration": "client/import client/migrate client/transfer storage/snapshot/rdb tests/chaos/migration*",
+    "models": "tests/model",
+    "network": "base/tls resp server/auth server/http server/net server/peer server/sentinel tests/hostile",
+    "parsers": "base/pattern base/text raft/codec.* resp server/lua storage/data/json storage/snapshot/rdb tests/fuzz",
+    "shards": "base/shard client/shards server/cluster server/replica/shard tests/chaos/shards* tests/sim/shards",
+    "sidecar": "client/proxy server/replica/observers server/session/*sidecar* tests/compat/sidecar_apps tests/sim/proxy",
+    "threads": "server/net server/peer server/process storage/disk storage/log storage/snapshot",
+}
+# The version is set after the checks have passed.
+VERSION_FILE = "server/command/core/version.h"
+
 
 class Check(NamedTuple):
     name: str
+    area: str  # GATE, or a key of AREAS
     command: str
     needs: tuple = ()  # keys of PROBES
     sizes: tuple = ()  # for a campaign: what replaces {} in the command, in the full form and in the short form
@@ -55,6 +80,9 @@ class Check(NamedTuple):
     def command_for(self, form):
         return self.command.format(self.sizes[form == "short"]) if self.sizes else self.command
 
+    def paths(self):
+        return [*AREAS[self.area].split(), *re.findall(r"scripts/dev/\w+\.sh", self.command), f":!{VERSION_FILE}"]
+
 
 def all_checks():
     """The scripts install their own packages, apart from the groups build, run and test."""
@@ -66,72 +94,85 @@ def all_checks():
     def with_old_server(version, command):
         return f"old=$(scripts/dev/old_server.sh {releases[version]}) && RAFTKV_OLD_SERVER=$old {command}"
 
-    def simulator(name, flags, *seeds):
+    def simulator(name, area, flags, *seeds):
         command = f"build/raftkv-sim {flags} --seeds {{}} --start $((RANDOM * 100000 + 1))"
-        return Check(name, f"scripts/build.sh release raftkv-sim && {command}", sizes=seeds)
+        return Check(name, area, f"scripts/build.sh release raftkv-sim && {command}", sizes=seeds)
 
-    yield Check("tests", "scripts/test.sh --quick --ci --timing", for_tests, images=both_debians)
+    yield Check("tests", GATE, "scripts/test.sh --quick --ci --timing", for_tests, images=both_debians)
     # A case in fencing_test.py needs a server that lacks a feature of 1.2.
-    yield Check("long-tests", with_old_server("1.1.0", "scripts/test.sh --long"),
+    yield Check("long-tests", "product", with_old_server("1.1.0", "scripts/test.sh --long"),
                 (*for_tests, "the Git history", "cgroup v1 or RAFTKV_CGROUP"), images=both_debians)
-    yield Check("pgo", "scripts/test.sh --quick --ci --timing --pgo", for_tests)
-    for sanitizer in "asan", "tsan":
-        yield Check(sanitizer, f"scripts/test.sh --quick --ci --{sanitizer}", for_tests)
-        yield Check(f"{sanitizer}-timing", f"scripts/test.sh --timing --{sanitizer}", for_tests)
-    yield Check("nounity", "scripts/build.sh nounity")
-    yield Check("tidy", "scripts/dev/tidy.sh")
-    yield Check("model", "scripts/dev/model.sh")
-    yield Check("mutants", "scripts/dev/mutants.sh {}", sizes=("", "tests/mutants/{commit,once,read,vote}-*.patch"))
-    yield Check("mutants-quick-tier", "scripts/dev/mutants.sh --quick-tier")
+    yield Check("pgo", "build", "scripts/test.sh --quick --ci --timing --pgo", for_tests)
+    yield Check("asan", GATE, "scripts/test.sh --quick --ci --asan", for_tests)
+    yield Check("asan-timing", "threads", "scripts/test.sh --timing --asan", for_tests)
+    yield Check("tsan", GATE, "scripts/test.sh --quick --tsan", for_tests)
+    yield Check("tsan-ci", "threads", "scripts/test.sh --ci --tsan", for_tests)
+    yield Check("tsan-timing", "threads", "scripts/test.sh --timing --tsan", for_tests)
+    yield Check("nounity", "product", "scripts/build.sh nounity")
+    yield Check("tidy", "product", "scripts/dev/tidy.sh")
+    yield Check("model", "models", "scripts/dev/model.sh")
+    yield Check("mutants", "consensus", "scripts/dev/mutants.sh {}", sizes=("", "tests/mutants/{commit,once,read,vote}-*.patch"))
+    yield Check("mutants-quick-tier", "consensus", "scripts/dev/mutants.sh --quick-tier")
 
-    yield simulator("simulator", "", 30000, 8000)
-    yield simulator("simulator-liveness", "--liveness", 5000, 2500)
-    yield simulator("simulator-proxy", "--proxy", 5000, 2500)
-    yield simulator("simulator-shards", "--shards", 10000, 3000)
-    yield simulator("simulator-changes", "--changes", 5000, 4000)
-    yield simulator("simulator-shards-changes", "--shards --changes", 5000, 1500)
+    yield simulator("simulator", GATE, "", 30000, 8000)
+    yield simulator("simulator-liveness", "consensus", "--liveness", 5000, 2500)
+    yield simulator("simulator-proxy", "sidecar", "--proxy", 5000, 2500)
+    yield simulator("simulator-shards", "shards", "--shards", 10000, 3000)
+    yield simulator("simulator-changes", "changes", "--changes", 5000, 4000)
+    yield simulator("simulator-shards-changes", "changes", "--shards --changes", 5000, 1500)
 
     # Without root, a chaos run would pass without ever filling a disk.
-    yield Check("chaos", "scripts/dev/chaos.sh --minutes {}", ("root",), (30, 8))
-    yield Check("chaos-shards", "scripts/dev/chaos.sh --shards --minutes {}", ("root",), (30, 8))
-    yield Check("chaos-sidecar", "scripts/dev/chaos.sh --sidecar --secure --minutes {}", ("root",), (20, 8))
-    yield Check("chaos-tsan", "scripts/dev/chaos.sh --tsan --nodes 3 --minutes 10", ("root",))
-    yield Check("hostile", "scripts/dev/hostile.sh --minutes {}", ("root", "cgroup v1 or RAFTKV_CGROUP"), (30, 8))
-    yield Check("memory-ceiling", "RAFTKV_CEILING_MINUTES={} scripts/test.sh commands/ceiling -- --timeout=0",
+    yield Check("chaos", GATE, "scripts/dev/chaos.sh --minutes {}", ("root",), (30, 8))
+    yield Check("chaos-netns", "network", "scripts/dev/chaos.sh --netns --minutes {}", ("root",), (30, 8))
+    yield Check("chaos-shards", "shards", "scripts/dev/chaos.sh --shards --minutes {}", ("root",), (30, 8))
+    yield Check("chaos-sidecar", "sidecar", "scripts/dev/chaos.sh --sidecar --secure --minutes {}", ("root",), (20, 8))
+    yield Check("chaos-tsan", "threads", "scripts/dev/chaos.sh --tsan --nodes 3 --minutes 10", ("root",))
+    yield Check("hostile", "network", "scripts/dev/hostile.sh --minutes {}", ("root", "cgroup v1 or RAFTKV_CGROUP"), (30, 8))
+    yield Check("memory-ceiling", "memory", "RAFTKV_CEILING_MINUTES={} scripts/test.sh commands/ceiling -- --timeout=0",
                 ("root", "cgroup v1 or RAFTKV_CGROUP"), (30, 4))
     # At the default speed, ten minutes write too little data for a verdict.
-    yield Check("soak", "scripts/dev/soak.sh {}", sizes=("--minutes 120", "--minutes 10 --speed 3"))
+    yield Check("soak", "memory", "scripts/dev/soak.sh {}", sizes=("--minutes 120", "--minutes 10 --speed 3"))
     # GitHub's runners have too little disk space.
-    yield Check("scale-cluster", "scripts/dev/scale.sh cluster --gigabytes {}", sizes=(1.5, 0.4), images=())
-    yield Check("scale-single", "scripts/dev/scale.sh single --gigabytes {}", sizes=(10, 2), images=())
-    yield Check("fuzz", "scripts/dev/fuzz.sh {}", sizes=(600, 35))  # seconds for each target
-    yield Check("migration", "scripts/dev/migration.sh --keys {0} && scripts/dev/migration.sh --cluster --keys {0}",
+    yield Check("scale-cluster", "memory", "scripts/dev/scale.sh cluster --gigabytes {}", sizes=(1.5, 0.4), images=())
+    yield Check("scale-single", "memory", "scripts/dev/scale.sh single --gigabytes {}", sizes=(10, 2), images=())
+    yield Check("fuzz", "parsers", "scripts/dev/fuzz.sh {}", sizes=(600, 35))  # seconds for each target
+    yield Check("migration", "migration", "scripts/dev/migration.sh --keys {0} && scripts/dev/migration.sh --cluster --keys {0}",
                 sizes=(1000000, 300000))
-    yield Check("migration-writes", "scripts/dev/migration.sh writes --commands {}", sizes=(1000000, 300000))
-    yield Check("migration-resharded", "scripts/dev/migration.sh resharded --runs {}", sizes=(30, 15))
+    yield Check("migration-writes", "migration", "scripts/dev/migration.sh writes --commands {}", sizes=(1000000, 300000))
+    yield Check("migration-resharded", "migration", "scripts/dev/migration.sh resharded --runs {}", sizes=(30, 15))
 
+    previous, *_, oldest = releases
     for version, commit in releases.items():
-        yield Check(f"upgrade-{version}", f"scripts/dev/upgrade.sh --from {commit} --minutes 10 --shards --secure --backup", for_upgrade)
-    yield Check("upgrade-sidecar", "scripts/dev/upgrade.sh --sidecar --secure --minutes 5", for_upgrade)
+        yield Check(f"upgrade-{version}", {previous: GATE, oldest: "product"}.get(version, "formats"),
+                    f"scripts/dev/upgrade.sh --from {commit} --minutes {{}} --shards --secure --backup", for_upgrade, (10, 7))
+    yield Check("upgrade-sidecar", "sidecar", "scripts/dev/upgrade.sh --sidecar --secure --minutes 5", for_upgrade)
     rollback = "scripts/test.sh --long storage/every_file operations/redis_files -- -k 'Rollback or previous_release'"
-    yield Check("rollback", with_old_server(next(iter(releases)), rollback), for_upgrade)
+    yield Check("rollback", "product", with_old_server(previous, rollback), for_upgrade)
 
-    yield Check("redis-suite", "scripts/dev/redis_suite.sh", ("Debian",))
-    yield Check("redis-suite-sidecar", "scripts/dev/redis_suite.sh --sidecar", ("Debian",))
-    yield Check("valkey-suite", "scripts/dev/redis_suite.sh --valkey --jobs 2", ("Debian",))
-    yield Check("applications", "scripts/dev/apps.sh && scripts/dev/apps.sh --sidecar")
-    yield Check("applications-failovers", "scripts/dev/sidecar_apps.sh", ("micromamba",))
+    yield Check("redis-suite", GATE, "scripts/dev/redis_suite.sh", ("Debian",))
+    yield Check("redis-suite-sidecar", "sidecar", "scripts/dev/redis_suite.sh --sidecar", ("Debian",))
+    yield Check("valkey-suite", "commands", "scripts/dev/redis_suite.sh --valkey --jobs 2", ("Debian",))
+    yield Check("applications", "commands", "scripts/dev/apps.sh && scripts/dev/apps.sh --sidecar")
+    yield Check("applications-failovers", "sidecar", "scripts/dev/sidecar_apps.sh", ("micromamba",))
 
-    yield Check("packages", "scripts/dev/debian.sh", for_chroot)
-    yield Check("containers", "scripts/dev/containers.sh --debootstrap", for_chroot, images=("debian:12",))
+    yield Check("packages", GATE, "scripts/dev/debian.sh", for_chroot)
+    yield Check("containers", "containers", "scripts/dev/containers.sh --debootstrap", for_chroot, images=("debian:12",))
     # GitHub's runners have only cgroup v2.
-    yield Check("kubernetes", "scripts/dev/kubernetes.sh", (*for_tests, "cgroup v1"), images=())
-    yield Check("kubernetes-ipv6", "scripts/dev/kubernetes.sh --ipv6", (*for_tests, "cgroup v1"), images=())
+    yield Check("kubernetes", "containers", "scripts/dev/kubernetes.sh", (*for_tests, "cgroup v1"), images=())
+    yield Check("kubernetes-ipv6", "containers", "scripts/dev/kubernetes.sh --ipv6", (*for_tests, "cgroup v1"), images=())
 
     for platform in "bookworm", "trixie", "testing", "clang", "tarball", "arm64", "mixed":
-        yield Check(f"platform-{platform}", f"scripts/dev/platforms.sh {platform}", (*for_chroot, "x86-64"))
-    yield Check("native-ubuntu", "scripts/test.sh --quick --ci", (*for_tests, "Ubuntu 24.04"), images=("ubuntu:24.04",))
-    yield Check("native-arm64", "scripts/test.sh --quick --ci", (*for_tests, "arm64"), runner="ubuntu-24.04-arm")
+        # Any change to the code can break the build with another compiler.
+        area = "product" if platform == "clang" else "build"
+        yield Check(f"platform-{platform}", area, f"scripts/dev/platforms.sh {platform}", (*for_chroot, "x86-64"))
+    yield Check("native-ubuntu", "build", "scripts/test.sh --quick --ci", (*for_tests, "Ubuntu 24.04"), images=("ubuntu:24.04",))
+    yield Check("native-arm64", "build", "scripts/test.sh --quick --ci", (*for_tests, "arm64"), runner="ubuntu-24.04-arm")
+
+
+def rotation(checks, night):
+    """The checks of one night: the gate, and a share of the others."""
+    others = [check for check in checks if check.area != GATE]
+    return [check for check in checks if check.area == GATE] + others[night % ROTATION_NIGHTS::ROTATION_NIGHTS]
 
 
 def missing_needs(check):
@@ -162,6 +203,15 @@ class Run(NamedTuple):
 
 OUTPUT = Path("build-checks")
 RESULTS = OUTPUT / "results.jsonl"
+RECORD = Path("docs/internals/release-record.md")
+RECORD_HEADER = """# Release record
+
+The commit at which each [release check](release-checks.md) last passed before the latest release. `scripts/test.sh --release --record`
+writes this page.
+
+| commit | checks |
+| --- | --- |
+"""
 
 
 def runs_of(check):
@@ -182,6 +232,43 @@ def verdict(runs, commit, form):
             passed.clear()
             failed.add(run.form)
     return "FAILED" if failed else "passed" if form in passed else "not run"
+
+
+def recorded_runs_of(check):
+    """The pass that the record of the latest release lists, if any."""
+    rows = re.findall(r"^\| `(\w+)` \|(.*)", RECORD.read_text(), re.MULTILINE) if RECORD.exists() else []
+    return [Run(name, commit, form or "full", True, str(RECORD))
+            for commit, cell in rows for name, form in re.findall(r"`([^`]+)`(?: \((short)\))?", cell) if name == check.name]
+
+
+def covering_run(check):
+    """The pass that is still valid for this tree, or None if the check is due."""
+    runs = runs_of(check)
+    if check.area == GATE:
+        candidates = [run for run in runs if run.commit == clean_commit()]
+    else:
+        runs = recorded_runs_of(check) + runs
+        candidates = [run for run in runs if run.commit and is_unchanged(check.paths(), run.commit)]
+    return candidates[-1] if candidates and verdict(runs, candidates[-1].commit, "short") == "passed" else None
+
+
+def is_unchanged(paths, commit):
+    """False also if this clone lacks the commit."""
+    return subprocess.run(["git", "diff", "--quiet", commit, "--", *paths], capture_output=True).returncode == 0
+
+
+def write_record(checks):
+    """Returns the exit code."""
+    runs = {check: covering_run(check) for check in checks}
+    if missing := [check.name for check, run in runs.items() if check.area == GATE and not run]:
+        sys.exit(f"the gate has not passed at this commit: {', '.join(missing)}. Commit any changes, and run --gate")
+    rows = {}
+    for check, run in sorted(runs.items(), key=lambda item: (item[0].area != GATE, not item[1])):
+        cell = f"`{check.name}`" + (" (short)" if run and run.form == "short" else "")
+        rows.setdefault(f"`{run.commit[:8]}`" if run else "still due", []).append(cell)
+    RECORD.write_text(RECORD_HEADER + "".join(f"| {commit} | {', '.join(cells)} |\n" for commit, cells in rows.items()))
+    print(f"wrote {RECORD}; still due: {', '.join(rows.get('still due', ['none']))}")
+    return 3 if "still due" in rows else 0
 
 
 def children():
@@ -302,26 +389,50 @@ def report(checks, short, just_failed=()):
     return 1 if "FAILED" in verdicts else 3 if "not run" in verdicts else 0
 
 
-def main(checks):
+def parse_options(checks):
     parser = argparse.ArgumentParser("scripts/test.sh --release", description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("names", nargs="*", metavar="NAME", help="a check, or a pattern such as 'chaos*'; default: all checks")
     parser.add_argument("--short", action="store_true", help="use the short form of each campaign, about ten minutes on two cores")
+    subset = parser.add_mutually_exclusive_group()
+    subset.add_argument("--gate", action="store_true", help="select the checks that must pass at the release's commit; implies --short")
+    subset.add_argument("--due", action="store_true",
+                        help="select the other checks that have not passed since their area changed; implies --short")
+    subset.add_argument("--night", type=int, metavar="N", help=f"select the gate, and part N of {ROTATION_NIGHTS} of the other checks")
     action = parser.add_mutually_exclusive_group()
     action.add_argument("--again", action="store_true", help="also run the checks that have already passed at this commit")
     action.add_argument("--status", action="store_true", help="only show the commit and form at which each check last passed")
-    action.add_argument("--list", action="store_true", help="only show the command of each check")
+    action.add_argument("--list", action="store_true", help="only show the area and command of each check")
     action.add_argument("--matrix", action="store_true", help="only print the jobs of the nightly workflow, as JSON")
+    action.add_argument("--record", action="store_true", help=f"only write {RECORD}, once the gate has passed")
     options = parser.parse_intermixed_args()
+    options.short |= options.gate or options.due
     for pattern in options.names:
         if not any(fnmatch.fnmatch(check.name, pattern) for check in checks):
             parser.error(f"there is no check '{pattern}'; --list names them")
-    checks = [check for check in checks if any(fnmatch.fnmatch(check.name, pattern) for pattern in options.names or ["*"])]
+    return options
 
+
+def select(checks, options):
+    if options.gate:
+        checks = [check for check in checks if check.area == GATE]
+    elif options.due:
+        checks = [check for check in checks if check.area != GATE and not covering_run(check)]
+    elif options.night is not None:
+        checks = rotation(checks, options.night)
+    return [check for check in checks if any(fnmatch.fnmatch(check.name, pattern) for pattern in options.names or ["*"])]
+
+
+def main(checks):
+    options = parse_options(checks)
+    if options.record:
+        return write_record(checks)
+    checks = select(checks, options)
     if options.matrix:
         print(json.dumps([{"name": check.name, "image": image, "runner": check.runner} for check in checks for image in check.images]))
         return 0
     if options.list:
-        print("\n".join(f"{check.name:26}{check.command_for(check.form(options.short))}" for check in checks))
+        for check in checks:
+            print(f"{check.name:26}{check.area:12}{check.command_for(check.form(options.short))}")
         return 0
     if options.status:
         return report(checks, options.short)

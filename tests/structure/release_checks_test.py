@@ -1,5 +1,6 @@
 """The list of release checks, and their runner with fake checks in a temporary repository."""
 
+import fnmatch
 import json
 import os
 import re
@@ -10,7 +11,7 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from scripts.dev.release_checks import PROBES, ROOT, Check, all_checks
+from scripts.dev.release_checks import AREAS, GATE, PROBES, RECORD, ROOT, VERSION_FILE, Check, all_checks, rotation
 
 # The runner kills all of its children, so it needs a process of its own.
 RUNNER = """
@@ -18,7 +19,7 @@ from scripts.dev.release_checks import PROBES, Check, main
 PROBES["a mainframe"] = "false"
 raise SystemExit(main({!r}))
 """
-CAMPAIGN = Check("campaign", "echo {} >>build/ran && [[ ! -e build/broken ]]", sizes=("full", "short"))
+CAMPAIGN = Check("campaign", "consensus", "echo {} >>build/ran && [[ ! -e build/broken ]]", sizes=("full", "short"))
 
 
 class TheList(unittest.TestCase):
@@ -40,6 +41,24 @@ class TheList(unittest.TestCase):
         self.assertCountEqual(names, set(names))
         releases = (ROOT / "CHANGELOG.md").read_text().count("\nReleased from commit")
         self.assertEqual(sum(bool(re.fullmatch(r"upgrade-[\d.]+", name)) for name in names), releases)
+
+    def test_each_path_of_an_area_exists(self):
+        self.assertEqual({check.area for check in all_checks()}, {GATE, *AREAS})
+        files = [str(file.relative_to(ROOT)) for top in ROOT.iterdir() if not top.name.startswith(("build", "."))
+                 for file in (top, *top.rglob("*"))]
+        for path in {VERSION_FILE, *" ".join(AREAS.values()).split()}:
+            self.assertTrue(fnmatch.filter(files, path), path)
+
+    def test_the_gate_upgrades_from_the_previous_release(self):
+        previous = re.search(r"^## (\S+).*\n\s*Released from", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)[1]
+        self.assertCountEqual([check.name for check in all_checks() if check.area == GATE],
+                              ["tests", "asan", "tsan", "simulator", "chaos", f"upgrade-{previous}", "redis-suite", "packages"])
+
+    def test_a_week_runs_the_gate_every_night_and_each_other_check_once(self):
+        checks = list(all_checks())
+        week = [check for weekday in range(1, 8) for check in rotation(checks, weekday)]
+        for check in checks:
+            self.assertEqual(week.count(check), 7 if check.area == GATE else 1, check.name)
 
 
 class TheRunner(unittest.TestCase):
@@ -105,7 +124,7 @@ class TheRunner(unittest.TestCase):
         self.assertIn("never", self.expect(3, "--status"))
 
     def test_an_edit_during_a_check_voids_it_even_if_reverted(self):
-        self.checks = [Check("edit", "echo edit >source && git checkout source")]
+        self.checks = [Check("edit", "consensus", "echo edit >source && git checkout source")]
         self.assertRegex(self.expect(3), "never +last run on a modified tree")
 
     def test_a_check_that_cannot_run_is_not_a_pass(self):
@@ -114,28 +133,76 @@ class TheRunner(unittest.TestCase):
         self.assertEqual(self.ran(), [])
 
     def test_a_failure_is_logged_and_does_not_stop_later_checks(self):
-        self.checks = [Check("bad", "echo $((6 * 7)) && false"), CAMPAIGN]
+        self.checks = [Check("bad", "consensus", "echo $((6 * 7)) && false"), CAMPAIGN]
         self.assertIn("1 passed, 1 failed, 0 not run", self.expect(1))
         self.assertIn("42", (self.root / "build-checks/bad.1.log").read_text())
 
     def test_checks_are_selected_by_name(self):
-        self.checks.append(Check("bad", "false"))
+        self.checks.append(Check("bad", "consensus", "false"))
         self.expect(0, "camp*")
         self.assertIn("there is no check 'typo'", self.expect(2, "campaign", "typo"))
 
     def test_a_check_requires_its_prerequisites_and_ignores_other_builds(self):
-        self.checks = [Check("environment", "[[ $RAFTKV_REQUIRE_PREREQUISITES == 1 && ! -v RAFTKV_BUILD_DIR ]]")]
+        self.checks = [Check("environment", "consensus", "[[ $RAFTKV_REQUIRE_PREREQUISITES == 1 && ! -v RAFTKV_BUILD_DIR ]]")]
         self.expect(0)
 
     def test_the_matrix_has_a_job_for_each_image(self):
-        self.checks = [Check("twice", "", images=("a", "b")), Check("local", "", images=())]
+        self.checks = [Check("twice", "consensus", "", images=("a", "b")), Check("local", "consensus", "", images=())]
         jobs = json.loads(self.expect(0, "--matrix"))
         self.assertEqual([(job["name"], job["image"]) for job in jobs], [("twice", "a"), ("twice", "b")])
+
+    def change(self, path):
+        self.shell(f"mkdir -p $(dirname {path}) && echo change >>{path}")
+        return self.make_commit()
+
+    def due(self):
+        return [line.split()[0] for line in self.expect(0, "--due", "--list").splitlines()]
+
+    def test_the_gate_runs_only_its_checks_in_their_short_form_at_each_commit(self):
+        self.checks = [CAMPAIGN._replace(area=GATE), Check("bad", "consensus", "false")]
+        self.expect(0, "--gate")
+        self.change("README.md")
+        self.expect(3, "--gate", "--status")
+        self.expect(0, "--gate")
+        self.assertEqual(self.ran(), ["short", "short"])
+        self.assertEqual(self.due(), ["bad"])
+
+    def test_a_check_is_due_until_it_has_passed_since_its_area_or_script_changed(self):
+        self.checks.append(Check("suite", "commands", ": scripts/dev/suite.sh"))
+        self.assertEqual(self.due(), ["campaign", "suite"])
+        for path, due in ("README.md", []), (VERSION_FILE, []), ("raft/node.cc", ["campaign"]), ("scripts/dev/suite.sh", ["suite"]):
+            self.expect(0, "--due")
+            self.change(path)
+            self.assertEqual(self.due(), due, path)
+        self.assertEqual(self.ran(), ["short", "short"])
+
+    def test_a_later_failure_makes_a_check_due_again(self):
+        self.expect(0)
+        self.change("README.md")
+        self.shell("touch build/broken")
+        self.expect(1)
+        self.change("README.md")
+        self.assertEqual(self.due(), ["campaign"])
+
+    def test_the_record_needs_the_gate_and_tells_another_clone_what_is_due(self):
+        self.checks = [CAMPAIGN, Check("never", "models", "true"), Check("tests", GATE, "true")]
+        self.expect(0, "--short", "campaign", "tests")
+        release = self.change(RECORD)
+        self.assertIn("the gate has not passed at this commit: tests", self.expect(1, "--record"))
+        self.expect(0, "--gate")
+        self.assertIn("still due: `never`", self.expect(3, "--record"))
+        self.assertEqual((self.root / RECORD).read_text().splitlines()[-3:],
+                         [f"| `{release}` | `tests` |", f"| `{self.commit}` | `campaign` (short) |", "| still due | `never` |"])
+        self.shell("rm -r build-checks")
+        self.make_commit()
+        self.assertEqual(self.due(), ["never"])
+        self.change("raft/node.cc")
+        self.assertEqual(self.due(), ["campaign", "never"])
 
     def test_an_interrupted_check_cleans_up_and_leaves_no_daemon(self):
         os.mkfifo(self.root / "build/pid")
         daemon = "setsid --fork sh -c 'echo $$ >build/pid; exec sleep 600'"
-        self.checks = [Check("endless", f"trap 'echo cleanup >build/ran; exit' INT; {daemon}; while :; do sleep 0.1; done")]
+        self.checks = [Check("endless", "consensus", f"trap 'echo cleanup >build/ran; exit' INT; {daemon}; while :; do sleep 0.1; done")]
         runner = self.start()
         pid = int((self.root / "build/pid").read_text())
         runner.send_signal(signal.SIGINT)
