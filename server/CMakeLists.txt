@@ -6,7 +6,7 @@ set_source_files_properties(command/bitmap/combine.cc PROPERTIES COMPILE_OPTIONS
 raftkv_module(lua DIRS lua LINK raftkv_base raftkv_resp PkgConfig::crypto lua_libraries fmt::fmt)
 raftkv_module(replica DIRS replica session LINK raftkv_command raftkv_lua raftkv_raft raftkv_snapshot absl::inlined_vector
   PROFILE hot)
-raftkv_module(server DIRS auth cluster net peer process proxy recovery
+raftkv_module(server DIRS auth cluster net peer process recovery standalone
   LINK raftkv_replica raftkv_log raftkv_archive raftkv_tls PkgConfig::libuv PkgConfig::crypto Boost::headers gflags glog::glog
   Threads::Threads)
 raftkv_module(management DIRS health http sentinel settings LINK raftkv_server COLD)

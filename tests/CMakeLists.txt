@@ -46,7 +46,7 @@ raftkv_test(unit/server/session LINK raftkv_replica raftkv_memory_stores)
 raftkv_test(unit/server/shard LINK raftkv_replica raftkv_memory_stores)
 raftkv_test(unit/server/changes LINK raftkv_replica raftkv_memory_stores)
 raftkv_test(unit/server/upgrade LINK raftkv_next_release raftkv_replica raftkv_memory_stores)
-foreach(folder auth health http peer process proxy recovery sentinel settings)
+foreach(folder auth health http peer process recovery sentinel settings standalone)
   raftkv_test(unit/server/${folder} LINK raftkv_server raftkv_memory_stores)
 endforeach()
 raftkv_test(unit/server/net LINK raftkv_server raftkv_memory_stores

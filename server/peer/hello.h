@@ -36,7 +36,7 @@ inline constexpr size_t kNonceBytes = 32;
 enum class Purpose : uint8_t {
   kMessages = 1,     // raft messages and pings
   kSnapshot = 2,     // one snapshot (server/peer/snapshot/snapshot_frames.h)
-  kClient = 3,       // the clients that the dialler proxies (server/proxy/proxy_link.h)
+  kClient = 3,       // the clients that the dialler proxies (server/standalone/proxy_link.h)
   kJoinRequest = 4,  // the hello asks, and the welcome answers (server/cluster/join_request.h)
   kShard = 5,        // messages from a node of another shard (server/peer/shard_network.h)
 };

@@ -20,10 +20,10 @@
 #include "server/process/loop/peer_loop.h"
 #include "server/process/peer_network.h"
 #include "server/process/startup/loading_responder.h"
-#include "server/proxy/standalone_port.h"
 #include "server/replica/replica_views.h"
 #include "server/sentinel/sentinel.h"
 #include "server/settings/config.h"
+#include "server/standalone/standalone_port.h"
 
 namespace raftkv::server {
 

@@ -12,10 +12,10 @@
 #include "server/peer/handshake.h"
 #include "server/peer/snapshot/snapshot_frames.h"
 #include "server/process/user_watch.h"
-#include "server/proxy/proxy_link.h"
 #include "server/replica/format/summary_codec.h"
 #include "server/replica/shard/revert_check.h"
 #include "server/sentinel/sentinel_message.h"
+#include "server/standalone/proxy_link.h"
 #include "tests/formats/samples.h"
 #include "tests/unit/server/shard/shards_fixture.h"
 

@@ -65,7 +65,7 @@ MAY_INCLUDE = {
 }
 # The folders of server/ are layers, listed from the bottom up. A file may include its own layer and those below it.
 SERVER_LAYERS = (
-    *("stats", "lua", "command", "replica", "session", "cluster", "net", "auth", "peer", "proxy"),
+    *("stats", "lua", "command", "replica", "session", "cluster", "net", "auth", "peer", "standalone"),
     *("sentinel", "health", "http", "recovery", "restore", "settings", "process"),
 )
 # The same holds for the folders of server/replica/. The files in server/replica/ itself are above all of them.

@@ -1,4 +1,4 @@
-#include "server/proxy/proxy_link.h"
+#include "server/standalone/proxy_link.h"
 
 #include <glog/logging.h>
 

@@ -1,5 +1,5 @@
 // The single port. Each node has scripted sessions, and the tests say which node leads.
-#include "server/proxy/standalone_port.h"
+#include "server/standalone/standalone_port.h"
 
 #include <fmt/format.h>
 #include <gtest/gtest.h>

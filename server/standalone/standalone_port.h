@@ -38,7 +38,7 @@
 #include "server/net/listener.h"
 #include "server/net/relay.h"
 #include "server/peer/transport/transport.h"
-#include "server/proxy/proxy_link.h"
+#include "server/standalone/proxy_link.h"
 
 namespace raftkv::server {
 

@@ -1,4 +1,4 @@
-#include "server/proxy/standalone_port.h"
+#include "server/standalone/standalone_port.h"
 
 #include <glog/logging.h>
 
