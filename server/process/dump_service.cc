@@ -13,7 +13,6 @@
 #include "server/command/info/info.h"
 #include "server/net/on_pool.h"
 #include "server/process/loop/system_clocks.h"
-#include "server/process/startup/running_redis.h"
 #include "server/replica/group/used_ids.h"
 
 namespace raftkv::server {
@@ -32,14 +31,12 @@ dev_t device_of(const std::string& path) {
 }  // namespace
 
 DumpService::DumpService(const Config& config, uv_loop_t* loop, TurnLoop& turns, Replica& replica,
-                         NodeStorage& storage, RedisFiles files, bool lacks_default_port)
+                         NodeStorage& storage, RedisFiles files)
     : config_(config),
       loop_(loop),
       turns_(turns),
       replica_(replica),
       storage_(storage),
-      started_wall_s_(wall_clock_us() / 1'000'000),
-      lacks_default_port_(lacks_default_port),
       log_reserve_bytes_(storage.log().free_bytes_needed() / 4 * 5),
       files_(std::move(files)),
       required_index_(replica.consensus().status().last),
@@ -125,9 +122,7 @@ Result<> DumpService::apply_upkeep(const Upkeep& upkeep) {
   if (upkeep.append_only || record.aof.is_own(files_.aof_fingerprint()))
     RAFTKV_TRY(files_.invalidate_aof());
   RAFTKV_TRY(files_.store_record());
-  if (!upkeep.withdraws_dump) return {};
-  RAFTKV_TRY(check_dump_is_unused());
-  return files_.withdraw_dump();
+  return upkeep.withdraws_dump ? files_.withdraw_dump() : Result<>();
 }
 
 void DumpService::finish_upkeep(const Upkeep& upkeep, const Result<>& result) {
@@ -202,37 +197,28 @@ void DumpService::write_files() {
   const auto snapshot =
       storage_.snapshots().store().open({.term = snapshots.newest().term, .index = position.index});
   if (!snapshot) return finish_save(std::unexpected(snapshot.error()));
-  const auto work = [this, position, file = *snapshot, dump = save_->dump,
-                     aof = save_->aof]() -> Result<> {
+  const auto work = [this, position, file = *snapshot, dump = save_->dump, aof = save_->aof,
+                     may_yield = stopping_ && writes_ == 0]() -> Result<> {
     const auto aof_content = [&](const storage::WritePiece& write) {
       return convert(*file, files_.aof_path(), write);
     };
-    const auto dump_content = [&](const storage::WritePiece& write) -> Result<> {
-      RAFTKV_TRY(convert(*file, files_.paths().dump, write));
-      return check_dump_is_unused();  // as late as possible
+    const auto dump_content = [&](const storage::WritePiece& write) {
+      return convert(*file, files_.paths().dump, write);
     };
     if (aof) RAFTKV_TRY(files_.write_aof(aof_content, position));
-    return dump ? files_.write_dump(dump_content, position) : Result<>();
+    if (!dump) return {};
+    // A Redis that has outlived this node's start may have newer data, which the next start
+    // imports.
+    if (may_yield && files_.dump_is_unknown()) {
+      LOG(WARNING) << "leaving " << files_.paths().dump << " unchanged, because another program "
+                   << "has written it, and this node has had no writes";
+      return {};
+    }
+    RAFTKV_TRY(files_.write_dump(dump_content, position));
+    LOG(INFO) << "saved " << files_.paths().dump;
+    return {};
   };
   run_in_background(work, std::bind_front(&DumpService::finish_save, this));
-}
-
-Result<> DumpService::check_dump_is_unused() const {
-  const std::string& path = files_.paths().dump;
-  const std::string print = files_.dump_fingerprint();
-  if (print.empty() || files_.record().dump.is_own(print)) return {};
-  if (const std::string process = find_redis_using(path); !process.empty()) {
-    return wrong(
-        fmt::format("{} may belong to the Redis with process ID {}. Stop that server, or run SAVE "
-                    "on it if it has another dbfilename",
-                    path, process));
-  }
-  const bool is_new = print != files_.record().dump.seen &&
-                      read_rdb_origin(path).saved_by_redis_s > started_wall_s_;
-  if (!is_new && !lacks_default_port_) return {};
-  return wrong(fmt::format(
-      "{} may belong to a running Redis, because {}. Stop Redis and restart this node", path,
-      is_new ? "Redis has written it since this node started" : "port 6379 was busy"));
 }
 
 Result<> DumpService::convert(const storage::SnapshotFile& snapshot, const std::string& path,
@@ -279,7 +265,6 @@ void DumpService::finish_save(const Result<>& result) {
   status_.saved_wall_us = wall_us;
   saved_us_ = monotonic_clock_us();
   saved_writes_ = save.writes;
-  LOG_IF(INFO, save.dump) << "saved " << files_.paths().dump;
   LOG_IF(INFO, save.aof) << "saved the append-only files";
 }
 

@@ -26,7 +26,7 @@ class DumpService final : public RedisDump {
   // The references must outlive this object. Blocks to invalidate the append-only files, so
   // construct it before any write is accepted.
   DumpService(const Config& config, uv_loop_t* loop, TurnLoop& turns, Replica& replica,
-              NodeStorage& storage, RedisFiles files, bool lacks_default_port);
+              NodeStorage& storage, RedisFiles files);
 
   // Call this in each turn.
   void advance();
@@ -83,7 +83,6 @@ class DumpService final : public RedisDump {
 
   // On the thread pool.
   Result<> apply_upkeep(const Upkeep& upkeep);
-  Result<> check_dump_is_unused() const;
   Result<> convert(const storage::SnapshotFile& snapshot, const std::string& path,
                    const storage::WritePiece& write) const;
 
@@ -92,8 +91,6 @@ class DumpService final : public RedisDump {
   TurnLoop& turns_;
   Replica& replica_;
   NodeStorage& storage_;
-  const uint64_t started_wall_s_;
-  const bool lacks_default_port_;
   const uint64_t log_reserve_bytes_;
 
   RedisFiles files_;  // belongs to the thread pool while busy_

@@ -105,8 +105,8 @@ void NodePersistence::start() {
   process_.data_dir = std::filesystem::weakly_canonical(config_.data_dir, ignored);
 }
 
-void NodePersistence::start_dumps(RedisFiles files, bool lacks_default_port) {
-  dumps_.emplace(config_, loop_, turns_, *replica_, storage_, std::move(files), lacks_default_port);
+void NodePersistence::start_dumps(RedisFiles files) {
+  dumps_.emplace(config_, loop_, turns_, *replica_, storage_, std::move(files));
 }
 
 void NodePersistence::tick(uint64_t now_us) {

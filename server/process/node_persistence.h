@@ -35,7 +35,7 @@ class NodePersistence final : public Persistence {
   void tick(uint64_t now_us);
   FlushArchiver& flushes() { return *flushes_; }
   // Call this before any client is served, on a node that keeps Redis's files current.
-  void start_dumps(RedisFiles files, bool lacks_default_port);
+  void start_dumps(RedisFiles files);
   std::optional<DumpService>& dumps() { return dumps_; }
 
   DiskStats disk() const override;

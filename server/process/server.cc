@@ -115,7 +115,6 @@ Result<> Server::bind_ports() {
   RAFTKV_TRY(status_.start(host_, bind_hosts_.http));
   certificates_.start();
   RAFTKV_TRY(enrollment_.finish_setting_aside());  // the unix socket may be in that directory
-  config_.redis.default_port_is_busy = is_any_port_busy(config_.redis.default_listeners);
   RAFTKV_TRY(start_peers());
   return client_ports_.bind_other_ports(host_, bind_hosts_);
 }
@@ -183,8 +182,7 @@ Result<> Server::open_data() {
   RAFTKV_TRY(declared_settings_.start());
   // The responder exits at a stop signal, which is no longer clean once Redis's files have changed.
   responder = {};
-  if (redis_files)
-    persistence_.start_dumps(*std::move(redis_files), config_.redis.default_port_is_busy);
+  if (redis_files) persistence_.start_dumps(*std::move(redis_files));
   return {};
 }
 

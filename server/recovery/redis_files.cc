@@ -21,7 +21,6 @@
 
 #include "base/descriptor.h"
 #include "base/optional_system_calls.h"
-#include "base/parse_number.h"
 #include "base/settings_text.h"
 #include "resp/inline_request.h"
 #include "storage/disk/file_error.h"
@@ -226,13 +225,8 @@ RdbOrigin read_rdb_origin(const std::string& path) {
   start.resize(file ? file->read(start.data(), start.size()).value_or(0) : 0);
   storage::ViewSource source(start);
   storage::RdbReader reader(source);
-  uint64_t time_s = 0;
-  bool by_redis = false;
-  while (reader.next() == storage::RdbReader::Item::kAux) {
-    if (reader.name() == "ctime") std::ignore = parse_number(reader.value(), time_s);
-    by_redis |= reader.name().starts_with("aof-");
-  }
-  return {reader.version(), by_redis ? time_s : 0};
+  std::ignore = reader.next();
+  return {reader.version()};
 }
 
 std::string RedisPaths::manifest() const {
@@ -287,6 +281,11 @@ Result<> RedisFiles::write_import_marker() const {
 
 std::string RedisFiles::dump_fingerprint() const {
   return file_fingerprint(paths_.dump);
+}
+
+bool RedisFiles::dump_is_unknown() const {
+  const std::string print = dump_fingerprint();
+  return !print.empty() && !record_.dump.is_own(print) && print != record_.dump.seen;
 }
 
 // In a copy of the whole directory, the time of the marker has changed, too.
@@ -409,7 +408,12 @@ Result<> RedisFiles::preserve_dump() {
       paths_.dump, [this](const std::string& name) { return is_durable_copy(paths_.dump, name); });
   if (!may_exist(original)) RAFTKV_TRY(link_or_copy(paths_.dump, original));
   preserved_dump_ = print;
-  LOG(WARNING) << "replacing " << paths_.dump << "; the original is kept as " << original;
+  LOG(WARNING) << "replacing " << paths_.dump << "; the original is kept as " << original
+               << (print == record_.dump.seen
+                       ? ""
+                       : ". ANOTHER PROGRAM HAS WRITTEN THAT FILE while this node was running, so "
+                         "it may have writes that this node lacks. If a Redis still runs in this "
+                         "directory, stop it");
   return {};
 }
 

@@ -74,7 +74,6 @@ struct RedisFileRecord {
 // What the start of an RDB file says about its writer. All 0 if it is not such a file.
 struct RdbOrigin {
   unsigned version = 0;
-  uint64_t saved_by_redis_s = 0;  // Unix time; 0 if RaftKV has written the file
 };
 RdbOrigin read_rdb_origin(const std::string& path);
 
@@ -101,6 +100,8 @@ class RedisFiles {
   // These identify the content. They are empty if there is no such file.
   std::string dump_fingerprint() const;
   std::string aof_fingerprint() const;
+  // True if another program has written the dump since the node's start accepted it.
+  bool dump_is_unknown() const;
   // True if the dump was written since remember_dump_time(), even with the same content.
   bool dump_was_rewritten() const;
   void remember_dump_time();

@@ -42,12 +42,11 @@ StartDecision decide_start(const StartFacts& facts) {
   if (!aof_differs && facts.dump != kChanged) return {kServe};
   if (facts.node != kSingle || facts.choice == StartFacts::Choice::kKeep)
     return {kServeAndDisregard, aof_differs};
-  if (facts.default_port_is_busy && !aof_differs) return {kServeAndPostpone};
-  if (facts.has_unsaved_writes) return {kRefuseUnsavedWrites, aof_differs};
-  if (has_aof && facts.aof == kSkipped) return {kRefuseSkippedAof, true};
-  // Redis would ignore this dump, so it may be either a restored backup or outdated.
-  if (has_aof && !aof_differs) return {kRefuseDumpBesideAof};
-  if (facts.content == StartFacts::Content::kEmpty) return {kRefuseEmpty, aof_differs};
+  // With append-only files, Redis would ignore a changed dump, so that dump may be outdated. So may
+  // append-only files that this node has skipped.
+  const bool may_be_outdated = has_aof && facts.aof != kChanged;
+  if (facts.has_unsaved_writes || may_be_outdated || facts.content == StartFacts::Content::kEmpty)
+    return {kRefuseConflict, aof_differs};
   return decide_import(facts, aof_differs);
 }
 

@@ -31,7 +31,6 @@ struct StartFacts {
   File aof = File::kAbsent;
   bool has_unsaved_writes = false;  // that are in no file which this node has written or imported
   bool aof_is_in_use = false;
-  bool default_port_is_busy = false;
   Choice choice = Choice::kNone;  // the operator's answer to an earlier refusal
   // Of the file to import. Reading it is slow, so decide with kUsable first, and again afterwards.
   Content content = Content::kUsable;
@@ -41,7 +40,6 @@ struct StartDecision {
   enum class Action : uint8_t {
     kServe,
     kServeAndDisregard,  // the changed file, with a warning
-    kServeAndPostpone,   // the decision, because Redis may still be serving the clients
     kImport,
     // All from here on refuse the start.
     kRefuseLostDirectory,
@@ -49,10 +47,7 @@ struct StartDecision {
     kRefuseUnknownAppendonly,
     kRefuseRunningRedis,
     kRefuseUnusable,
-    kRefuseEmpty,
-    kRefuseUnsavedWrites,
-    kRefuseSkippedAof,
-    kRefuseDumpBesideAof,
+    kRefuseConflict,  // the operator must choose between the file and the node's own data
   };
 
   Action action = Action::kServe;

@@ -97,6 +97,19 @@ ConfigResult<> close_default_ports(Config& config) {
   return {};
 }
 
+bool is_any_port_busy(const std::vector<ListenRequest>& listeners) {
+  return std::ranges::any_of(listeners, [](const ListenRequest& request) {
+    const auto address = listen_address(request);
+    if (!address) return false;
+    const Descriptor probe(::socket(address->ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0));
+    const int on = 1;
+    ::setsockopt(probe.get(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
+    return ::bind(probe.get(), reinterpret_cast<const sockaddr*>(&*address), sizeof *address) !=
+               0 &&
+           errno == EADDRINUSE;
+  });
+}
+
 // A port that the user has not asked for must not keep a replacement for Redis from starting.
 bool has_busy_default_port(const Config& config) {
   for (const char* name : {"listen", "peer_listen", "standalone_listen", "cluster_secret_file"}) {
@@ -181,19 +194,6 @@ void plan_redis_files(Config& config, bool is_redis_style_directory) {
 }
 
 }  // namespace
-
-bool is_any_port_busy(const std::vector<ListenRequest>& listeners) {
-  return std::ranges::any_of(listeners, [](const ListenRequest& request) {
-    const auto address = listen_address(request);
-    if (!address) return false;
-    const Descriptor probe(::socket(address->ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0));
-    const int on = 1;
-    ::setsockopt(probe.get(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
-    return ::bind(probe.get(), reinterpret_cast<const sockaddr*>(&*address), sizeof *address) !=
-               0 &&
-           errno == EADDRINUSE;
-  });
-}
 
 ConfigResult<> plan_redis_start(Config& config) {
   const GivenSettings& given = config.given;

@@ -21,17 +21,14 @@ inline constexpr char kRedisStyleMarker[] = "/.redis-style";
 struct RedisStart {
   std::vector<ListenRequest> listeners;          // further sockets of the standalone port
   std::vector<ListenRequest> default_listeners;  // those on 6379 if `port` is not given
-  bool default_port_is_busy = false;  // Server::start() sets this before it binds that port
-  bool only_standalone = false;       // the client port and the peer port are closed
-  bool adopts_data = false;           // the node looks for the data files of Redis
-  bool keeps_files = false;           // the node keeps those files current
+  bool only_standalone = false;                  // the client port and the peer port are closed
+  bool adopts_data = false;                      // the node looks for the data files of Redis
+  bool keeps_files = false;                      // the node keeps those files current
   // These two concern only those files. CONFIG SET changes them.
   std::vector<SavePoint> save_points;
   bool appendonly = false;
   unsigned umask = 077;  // with which the process was started
 };
-
-bool is_any_port_busy(const std::vector<ListenRequest>& listeners);
 
 // Sets `config.redis`, and adjusts the settings that depend on it. Call this before the addresses
 // are parsed. It reads the data directory, but changes no file.

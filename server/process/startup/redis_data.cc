@@ -2,11 +2,9 @@
 
 #include <fmt/format.h>
 #include <glog/logging.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <ctime>
 #include <filesystem>
 #include <fstream>
 #include <iterator>
@@ -119,30 +117,6 @@ bool snapshots_show_other_nodes(const std::string& data_dir) {
   return false;
 }
 
-// 'cp -p' of the node's last dump changes only the file's status change time. So do hard links, and
-// a chown or a copy of the whole volume, but the last two also affect the import marker.
-bool last_dump_was_restored(const RedisFiles& files) {
-  // The node itself may have removed RedisPaths::last_dump_link() just before a crash.
-  if (files.aof_is_placeholder()) return false;
-  const RedisPaths& paths = files.paths();
-  const auto status_of = [](const std::string& path) {
-    struct stat file{};
-    ::stat(path.c_str(), &file);
-    return file;
-  };
-  const auto ordered = [](const timespec& at) { return std::pair(at.tv_sec, at.tv_nsec); };
-  auto last_write = ordered(status_of(paths.record()).st_mtim);
-  std::error_code error;
-  for (std::filesystem::directory_iterator it(paths.data_dir + "/log", error), end;
-       !error && it != end; it.increment(error)) {
-    last_write = std::max(last_write, ordered(status_of(it->path().string()).st_mtim));
-  }
-  const auto dump = status_of(paths.dump);
-  return files.record().dump_time == modification_time(paths.dump) && dump.st_nlink == 1 &&
-         ordered(dump.st_ctim) > last_write &&
-         ordered(status_of(paths.import_marker()).st_ctim) <= last_write;
-}
-
 // A second instance cannot be told apart from one whose file names have changed, or whose directory
 // of release 1.2 another instance has claimed.
 void warn_about_other_directories(const std::string& data_dir) {
@@ -250,8 +224,7 @@ void RedisAdoption::gather_facts(bool only_checks) {
             .appendonly = config_.given.redis().appendonly,
             .dump = classify_file(dump_print_, record_.dump),
             .aof = classify_file(aof_print_, record_.aof),
-            .aof_is_in_use = !only_checks && files_.aof_is_in_use(),
-            .default_port_is_busy = config_.redis.default_port_is_busy};
+            .aof_is_in_use = !only_checks && files_.aof_is_in_use()};
   if (facts_.dump == File::kKnown && files_.dump_was_rewritten()) facts_.dump = File::kChanged;
   if (facts_.aof == File::kChanged && aof_print_ == record_.skipped_aof)
     facts_.aof = File::kSkipped;
@@ -265,13 +238,9 @@ void RedisAdoption::gather_facts(bool only_checks) {
   // With --import_rdb, the operator has already chosen another file.
   if (may_exist(own_path(kKeepChoice)) || !options_.file.empty())
     facts_.choice = StartFacts::Choice::kKeep;
-  if (!has_data()) return;
-  const bool is_restored = facts_.node == Node::kSingle && facts_.dump == File::kKnown &&
-                           !config_.redis.appendonly && last_dump_was_restored(files_);
-  if (!is_restored && decide_start(facts_).action <= Action::kServeAndPostpone) return;
+  if (!has_data() || decide_start(facts_).action <= Action::kServeAndDisregard) return;
   examine_log(config_.data_dir,
               record_.saved.shard_id == identity_.shard_id ? record_.saved.index : 0, facts_);
-  if (is_restored && facts_.has_unsaved_writes) facts_.dump = File::kChanged;
   if (snapshots_show_other_nodes(config_.data_dir)) facts_.node = Node::kClustered;
 }
 
@@ -331,7 +300,6 @@ std::unexpected<Error> RedisAdoption::refusal() const {
 }
 
 std::string RedisAdoption::reason_for_refusal() const {
-  const std::string changed = "another program has written " + subject();
   switch (decision_.action) {
     case Action::kRefuseLostDirectory:
       if (dump_print_.empty() && !decision_.concerns_aof) {
@@ -359,14 +327,10 @@ std::string RedisAdoption::reason_for_refusal() const {
              "'--appendonly no' to start without data";
     case Action::kRefuseRunningRedis:
       return subject() + " belongs to a Redis that is still running; stop that server first";
-    case Action::kRefuseEmpty:
-      return changed + ", but the file has no keys";
-    case Action::kRefuseUnsavedWrites:
-      return changed + ", but this node has writes that it has never saved in Redis's files";
-    case Action::kRefuseSkippedAof:
-      return subject() + " may be outdated, because this node has run with appendonly disabled";
-    case Action::kRefuseDumpBesideAof:
-      return changed + ", which Redis would ignore because appendonly is enabled";
+    case Action::kRefuseConflict:
+      return fmt::format(
+          "another program has written {}, but this node may have writes that the file lacks",
+          subject());
     default:
       return "could not import Redis's data: " + load_error_.text;
   }
@@ -426,22 +390,22 @@ void RedisAdoption::warn_about_unloaded_files() const {
       << subject()
       << " is not loaded, because this node has its own data. The file will be kept under another "
          "name when the node replaces it";
-  LOG_IF(WARNING, decision_.action == Action::kServeAndPostpone)
-      << subject()
-      << " has changed, but is not loaded, because Redis may still be running on port 6379";
-  const auto change_time = [](const std::string& path) {
-    struct stat file{};
-    ::stat(path.c_str(), &file);
-    return std::pair(file.st_ctim.tv_sec, file.st_ctim.tv_nsec);
+  if (!has_data() || decision_.action != Action::kServe || facts_.node != Node::kSingle) return;
+  // Neither deleting the files nor putting back identical ones has the effect that it has in Redis.
+  const auto was_deleted = [](File now, const KnownVersions& known) {
+    return now == File::kAbsent && !(known.seen.empty() && known.written.empty());
   };
-  LOG_IF(WARNING, decision_.action == Action::kServe && facts_.node == Node::kSingle &&
-                      !config_.redis.appendonly &&
-                      change_time(paths_.dump) > change_time(paths_.record()))
-      << paths_.dump
-      << " is not loaded, because it is a copy of this node's last dump. To discard any later "
-         "writes, "
-      << "stop the node, restore the file again, and run 'touch "
-      << shell_word(own_path(kImportChoice)) << "'";
+  if (was_deleted(facts_.dump, record_.dump) || was_deleted(facts_.aof, record_.aof)) {
+    LOG(WARNING) << fmt::format(
+        "Redis's files were deleted, but this node still has its data in {0}. To start without "
+        "data, stop the node, and delete Redis's files together with {0}",
+        shell_word(config_.data_dir));
+  } else if (facts_.dump == File::kKnown) {
+    LOG(INFO) << fmt::format(
+        "loading this node's own data, because {0} has not changed. To import that file instead, "
+        "stop the node, put the file in place, and run 'touch {1}'",
+        paths_.dump, shell_word(own_path(kImportChoice)));
+  }
 }
 
 // Records that the present files need no further decision.
@@ -491,7 +455,7 @@ Result<> RedisAdoption::carry_out() {
   if (decision_.action == Action::kImport) RAFTKV_TRY(import());
   // Once the record is stored, nothing shows that the choice has already been applied.
   if (has_just_imported_) RAFTKV_TRY(remove_temporary_files());
-  if (decision_.action != Action::kServeAndPostpone) accept_files();
+  accept_files();
   // These failures are not fatal, because a node with a full disk must still serve reads.
   Result<> recorded = claim_data_directory(config_);
   if (recorded && (facts_.dump != File::kAbsent || decision_.concerns_aof))

@@ -1,5 +1,6 @@
 """The dump and the append-only files of a node that has replaced Redis (docs/operating/replacing-redis.md)."""
 
+import contextlib
 import json
 import os
 import re
@@ -155,15 +156,36 @@ class Dumps(WithFiles):
         node.terminate()
         self.assertEqual(node.wait(SECONDS), 1)
 
-    def test_the_files_of_a_running_redis_stay_unchanged(self):
+    def test_the_append_only_files_of_a_running_redis_are_refused(self):
         with self.redis(*AOF) as redis:
-            self.assertEqual([redis.call("SET", "x", 1), redis.call("SAVE")], ["OK", "OK"])
+            self.assertEqual(redis.call("SET", "x", 1), "OK")
             self.assertEqual(self.run_to_end(*AOF, "--check_config").returncode, 0)
             self.assertIn("still running", self.refusal(*AOF))
-            before = (self.home / "dump.rdb").read_bytes()
-            self.start()
-            self.assertIn("process ID", call("SAVE"))
-            self.assertEqual((self.home / "dump.rdb").read_bytes(), before)
+
+    def roll_out(self, *writes):
+        """As in a rolling update, Redis saves and stops only after the node has started. Returns Redis's last dump."""
+        with contextlib.ExitStack() as old:
+            redis = old.enter_context(self.redis("--save", "3600 1"))
+            self.assertEqual([redis.call("SET", "early", 1), redis.call("SAVE")], ["OK", "OK"])
+            with self.running() as node:
+                self.assertEqual(redis.call("SET", "late", 1), "OK")
+                old.close()
+                last_dump = (self.home / "dump.rdb").read_bytes()
+                for words in writes:
+                    self.assertEqual(call(*words.split()), "OK")
+        self.assertRegex(node.log(), "(?i)another program has written")
+        return last_dump
+
+    def test_after_a_rolling_update_the_node_saves_and_restarts_with_its_own_data(self):
+        last_dump = self.roll_out("SET own 1", "SAVE")
+        self.assertEqual((self.home / "dump.rdb.original").read_bytes(), last_dump)
+        self.start()
+        self.assertEqual(sorted(call("KEYS", "*")), [b"early", b"own"])
+
+    def test_a_node_without_writes_does_not_replace_a_later_dump_of_redis(self):
+        self.roll_out()
+        self.start()
+        self.assertEqual(sorted(call("KEYS", "*")), [b"early", b"late"])
 
     def test_after_growing_the_dump_is_current_or_absent(self):
         dump = self.leave_redis_data()
@@ -194,7 +216,7 @@ class ChangedFiles(WithFiles):
             self.assertEqual([call("SET", "own", 1), call("ACL", "SETUSER", "alice", "on", ">x")], ["OK", "OK"])
         for choice, keys in ("keep", [b"own"]), ("import", [b"jobs"]):
             self.leave_redis_data()
-            self.follow(self.assert_refused("never saved"), choice)
+            self.follow(self.assert_refused("writes that the file lacks"), choice)
             for _ in range(2):
                 with self.running("--save", ""):
                     self.assertEqual([call("KEYS", "*"), call("AUTH", "alice", "x")], [keys, "OK"])
@@ -234,18 +256,30 @@ class ChangedFiles(WithFiles):
             with self.running("--dbfilename", "new.rdb") as node:
                 self.assertEqual([call("EXISTS", "own", "jobs"), "now belongs to" in node.log()], [2, is_first])
 
-    def test_the_last_dump_is_noticed_when_it_is_restored_with_its_times(self):
+    def test_the_last_dump_is_noticed_when_it_is_restored(self):
         with self.running("--save", ""):
             self.assertEqual([call("INCR", "x"), call("SAVE"), call("INCR", "x")], [1, "OK", 2])
-        subprocess.run(["chown", "-R", str(os.getuid()), self.home], check=True)
-        with self.running("--save", ""):
-            self.assertEqual(call("GET", "x"), b"2")
         dump = self.home / "dump.rdb"
         copy = shutil.copy2(dump, self.home / "copy")
-        until(lambda: shutil.copy2(copy, dump).stat().st_ctime_ns > copy.stat().st_ctime_ns, 30, "the file system's clock advances")
-        self.follow(self.assert_refused("never saved"), "import")
+        shutil.copy2(copy, dump)  # with its modification time, so nothing shows the restore
+        with self.running("--save", "") as node:
+            self.assertEqual(call("GET", "x"), b"2")
+        until(lambda: shutil.copy(copy, dump).stat().st_mtime_ns > copy.stat().st_mtime_ns, 30, "the file system's clock advances")
+        self.assert_refused("writes that the file lacks")
+        self.follow(node.log(), "import")
         self.start()
         self.assertEqual(call("GET", "x"), b"1")
+
+    def test_the_log_explains_that_deleting_the_files_is_no_reset(self):
+        for words, files in ((), "dump.rdb"), ((*AOF, "--save", ""), "appendonlydir"):
+            with self.running(*words) as node:
+                self.assertEqual(call("INCR", "x"), 1)
+            self.assertNotIn("were deleted", node.log())
+            subprocess.run(["rm", "-r", files], cwd=self.home, check=True)
+            with self.running(*words) as node:
+                self.assertEqual(call("GET", "x"), b"1")
+            directory = re.search("delete Redis's files together with (.*)", node.log())[1]
+            subprocess.run(["rm", "-r", files, directory], cwd=self.home, check=True)
 
     def test_the_record_and_the_exempt_users_keep_their_formats(self):
         shutil.copy(FIXTURES / "rdb/valkey-8.0.rdb", self.home / "dump.rdb")
@@ -314,7 +348,7 @@ class ChangedFiles(WithFiles):
             self.assertEqual(call("SET", "own", 1), "OK")
         with self.redis() as redis:
             self.assertEqual([redis.call("FLUSHALL"), redis.call("SAVE")], ["OK", "OK"])
-        self.assert_refused("has no keys")
+        self.assert_refused("writes that the file lacks")
         self.write("dump.rdb", "damaged")
         self.follow(self.assert_refused("could not import"), "keep")
         self.start()
@@ -434,17 +468,6 @@ class AppendOnlyFiles(WithFiles):
         shutil.copy(self.home / "copy/appendonlydir" / link.name, self.home / "copy/dump.rdb")
         self.start(*AOF, "--dir", "copy")
         self.assertEqual(call("DBSIZE"), 2)
-
-    def test_a_crash_while_the_link_is_replaced_is_not_taken_for_a_restore(self):
-        with self.running(*AOF):
-            self.assertEqual(call("INCR", "x"), 1)
-        with self.running("--save", ""):
-            self.assertEqual([call("SAVE"), call("INCR", "x")], ["OK", 2])
-        stopped = (self.home / self.write("clock", "tick")).stat().st_mtime_ns
-        until(lambda: (self.home / self.write("clock", "tick")).stat().st_mtime_ns > stopped, 30, "the file system's clock advances")
-        (self.home / "appendonlydir/appendonly.aof.last-dump").unlink()
-        self.start()
-        self.assertEqual(call("GET", "x"), b"2")
 
     def test_no_key_expires_during_the_replay(self):
         lines = ["SET kept 1 PXAT 5", "INCR kept", "PERSIST kept", "SET gone 1", "PEXPIREAT gone 5", "INCR gone"]

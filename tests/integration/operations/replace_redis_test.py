@@ -324,13 +324,11 @@ class ExistingData(InFolder):
 
     def test_a_node_that_started_beside_redis_does_not_take_its_port_with_outdated_data(self):
         with socket.create_server((HOST, 6379)):
-            for _ in range(2):  # at first, Redis has not saved yet
-                with self.running("--save", "", awaited="is running release"):
-                    self.leave_redis_data()
-                    until(lambda: call("DBSIZE", port=7001) == 0, 30, "the client port serves")
-                    self.assertIn("may belong to a running Redis", call("SAVE", port=7001))
+            with self.running(awaited="is running release"):
+                self.leave_redis_data()
+                until(lambda: call("DBSIZE", port=7001) == 0, 30, "the client port serves")
         self.start()
-        self.assertEqual(call("LLEN", "jobs"), 4)
+        self.assertEqual(call("LLEN", "jobs"), 2)
 
     def test_a_failed_or_interrupted_import_is_repeated(self):
         dump = self.leave_redis_data()

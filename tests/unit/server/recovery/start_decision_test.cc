@@ -40,19 +40,17 @@ TEST(StartDecision, FollowsTheTable) {
       {{.node = kSingle, .dump = kKnown, .aof = kChanged}, {kServe}},
       {{.node = kSingle, .dump = kKnown, .choice = kTakeFile}, {kImport}},
       {{.node = kSingle, .dump = kChanged}, {kImport}},
-      {{.node = kSingle, .dump = kChanged, .content = kEmpty}, {kRefuseEmpty}},
+      {{.node = kSingle, .dump = kChanged, .content = kEmpty}, {kRefuseConflict}},
       {{.node = kSingle, .dump = kChanged, .choice = kTakeFile, .content = kEmpty}, {kImport}},
       {{.node = kSingle, .dump = kChanged, .choice = kTakeFile, .content = kUnusable},
        {kRefuseUnusable}},
       {{.node = kSingle, .dump = kChanged, .choice = kKeepData}, {kServeAndDisregard}},
-      {{.node = kSingle, .dump = kChanged, .has_unsaved_writes = true}, {kRefuseUnsavedWrites}},
-      {{.node = kSingle, .dump = kChanged, .default_port_is_busy = true}, {kServeAndPostpone}},
+      {{.node = kSingle, .dump = kChanged, .has_unsaved_writes = true}, {kRefuseConflict}},
       {{.node = kSingle, .appendonly = true, .aof = kPlaceholder}, {kServe}},
-      {{.node = kSingle, .appendonly = true, .aof = kSkipped}, {kRefuseSkippedAof, kAof}},
+      {{.node = kSingle, .appendonly = true, .aof = kSkipped}, {kRefuseConflict, kAof}},
       {{.node = kSingle, .appendonly = true, .dump = kChanged}, {kImport}},
       {{.node = kSingle, .appendonly = true, .dump = kChanged, .aof = kChanged}, {kImport, kAof}},
-      {{.node = kSingle, .appendonly = true, .dump = kChanged, .aof = kKnown},
-       {kRefuseDumpBesideAof}},
+      {{.node = kSingle, .appendonly = true, .dump = kChanged, .aof = kKnown}, {kRefuseConflict}},
   };
   for (const auto& row : rows) {
     const StartDecision decision = decide_start(row.facts);
