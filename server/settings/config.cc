@@ -347,11 +347,12 @@ Result<std::vector<Member>> parse_cluster(std::string_view text) {
   return members;
 }
 
-ConfigResult<Config> make_config(GivenSettings given) {
+ConfigResult<Config> make_config(GivenSettings given, const RedisSurroundings* surroundings) {
   Config config;
   config.given = std::move(given);
   RAFTKV_TRY(parse_independent_settings(config));
-  RAFTKV_TRY(plan_redis_start(config));
+  RAFTKV_TRY(plan_redis_start(
+      config, surroundings != nullptr ? *surroundings : survey_redis_surroundings(config)));
   if (auto conflict = find_conflict(config)) return std::unexpected(*conflict);
   if (config.data_dir.empty())
     return bad_setting("data_dir", "--data_dir is empty; specify a directory");

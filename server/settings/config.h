@@ -108,8 +108,10 @@ inline constexpr uint16_t kPeerPortOffset = 10'000;
 // Redis Sentinel (26379), or one that the kernel uses for outgoing connections.
 inline constexpr uint16_t kHttpPortOffset = 1'000;
 
-// The error is one line: which setting, what is wrong with it and what would be right.
-ConfigResult<Config> make_config(GivenSettings given);
+// The error is one line: which setting, what is wrong with it and what would be right. Without
+// `surroundings`, it examines this machine.
+ConfigResult<Config> make_config(GivenSettings given,
+                                 const RedisSurroundings* surroundings = nullptr);
 
 // Parses "1@127.0.0.1:7001@127.0.0.1:17001,2@..." into members, sorted by id.
 Result<std::vector<Member>> parse_cluster(std::string_view text);

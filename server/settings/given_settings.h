@@ -7,6 +7,7 @@
 
 #include <cstddef>
 #include <map>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -40,9 +41,12 @@ class GivenSettings {
   // The cluster-wide settings, as SharedSettings::exact_text() formats them.
   const Values& cluster_wide() const { return cluster_wide_; }
   const RedisOptions& redis() const { return redis_; }
-  // False if there are flags that only RaftKV has, but no directives that only Redis has. Always
-  // true in the image.
-  bool is_redis_style() const { return redis_.used || !has_own_flags_ || !image_flags_.empty(); }
+  // True if any flag, or the named setting, is not written as redis-server would accept it.
+  bool has_own_syntax() const { return !own_flags_.empty(); }
+  bool has_own_syntax(std::string_view name) const {
+    return own_flags_.contains(name) || lines_.contains(name);
+  }
+  bool is_in_image() const { return !image_flags_.empty(); }
   const std::string& file() const { return file_; }  // empty: none
   // The error's text, preceded by the file and line number if its setting comes from a file.
   std::string with_location(const ConfigError& error) const;
@@ -65,7 +69,7 @@ class GivenSettings {
   void read_image_flags();
 
   RedisOptions redis_;
-  bool has_own_flags_ = false;
+  std::set<std::string, std::less<>> own_flags_;
   Values command_line_;  // including those of a redis.conf
   Values locations_;     // of these, as in TranslatedArguments
   Values image_flags_;

@@ -1,27 +1,20 @@
 #include "server/settings/redis_start.h"
 
-#include <algorithm>
-
-#include <fmt/format.h>
-#include <glog/logging.h>
-#include <sys/socket.h>
-#include <cerrno>
 #include <filesystem>
-#include "base/descriptor.h"
-#include "base/settings_text.h"
+
 #include "server/net/loopback_name.h"
-#include "server/recovery/redis_files.h"
 #include "server/settings/config.h"
-#include "storage/disk/replace_file.h"
-#include "storage/log/identity.h"
 
 namespace raftkv::server {
 namespace {
 
+using Directory = RedisSurroundings::Directory;
+
 constexpr uint16_t kDefaultRedisPort = 6379;
 
 // The hosts of `bind`, without the optional ones ("-::1") that this machine does not have.
-std::vector<std::string> redis_bind_hosts(const Config& config) {
+std::vector<std::string> redis_bind_hosts(const Config& config,
+                                          const RedisSurroundings& surroundings) {
   const RedisOptions& redis = config.given.redis();
   std::vector<std::string> addresses = redis.bind;
   if (addresses.empty()) addresses = {"*", "-::*"};
@@ -37,17 +30,17 @@ std::vector<std::string> redis_bind_hosts(const Config& config) {
     std::string host = address.substr(optional ? 1 : 0);
     if (host == "*") host = "0.0.0.0";
     if (host == "::*") host = "::";
-    const auto numeric = numeric_address(host, 0);
-    if (!optional || !numeric || is_local(*numeric)) hosts.push_back(std::move(host));
+    if (!optional || !surroundings.absent_hosts.contains(host)) hosts.push_back(std::move(host));
   }
   return hosts;
 }
 
-void plan_redis_listeners(Config& config, bool opens_default_port) {
+void plan_redis_listeners(Config& config, const std::vector<std::string>& hosts,
+                          bool opens_default_port) {
   const RedisOptions& redis = config.given.redis();
   const auto add = [&](std::vector<ListenRequest>& listeners, uint16_t port, bool is_tls_port) {
     if (port == 0) return;
-    for (const std::string& host : redis_bind_hosts(config)) {
+    for (const std::string& host : hosts) {
       listeners.push_back({.host = host,
                            .port = port,
                            .purpose = "clients",
@@ -97,96 +90,76 @@ ConfigResult<> close_default_ports(Config& config) {
   return {};
 }
 
-bool is_any_port_busy(const std::vector<ListenRequest>& listeners) {
-  return std::ranges::any_of(listeners, [](const ListenRequest& request) {
-    const auto address = listen_address(request);
-    if (!address) return false;
-    const Descriptor probe(::socket(address->ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0));
-    const int on = 1;
-    ::setsockopt(probe.get(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
-    return ::bind(probe.get(), reinterpret_cast<const sockaddr*>(&*address), sizeof *address) !=
-               0 &&
-           errno == EADDRINUSE;
-  });
+bool names_directory_or_cluster(const Config& config) {
+  return config.given.has("data_dir") || config.given.has("cluster") || config.may_join() ||
+         config.replica.shard != 1;
 }
 
-// A port that the user has not asked for must not keep a replacement for Redis from starting.
-bool has_busy_default_port(const Config& config) {
-  for (const char* name : {"listen", "peer_listen", "standalone_listen", "cluster_secret_file"}) {
-    if (config.given.has(name)) return false;
-  }
-  const auto is_busy = [](const std::string& given, const char* usual) {
-    const auto address = parse_address(given.empty() ? usual : given);
-    if (!address) return false;
-    return is_any_port_busy(
-        {{.host = address->host, .port = address->port, .purpose = "", .flag = ""}});
-  };
-  return config.given.redis().used && config.redis.adopts_data &&
-         (is_busy(config.unparsed.listen, "127.0.0.1:7001") ||
-          is_busy(config.unparsed.peer_listen, "127.0.0.1:17001"));
+// In the image, or with a directive that only Redis has, remote clients are always expected.
+bool expects_remote_clients(const GivenSettings& given) {
+  return given.redis().used || given.is_in_image();
 }
 
-std::string owner_of(const std::string& data_dir) {
-  return settings_text::read(data_dir + kRedisStyleMarker).value_or("");
+// The rule for a new data directory. RaftKV's spelling of protected_mode is excluded, because it
+// refers to ports on the loopback interface, whereas port 6379 is on all interfaces.
+bool is_redis_style(const Config& config) {
+  return !names_directory_or_cluster(config) &&
+         (expects_remote_clients(config.given) || !config.given.has_own_syntax("protected_mode"));
 }
 
-bool has_import_marker(const RedisOptions& redis) {
-  return may_exist(redis.in_dir(redis.dbfilename) + kImportMarkerSuffix);
+// Earlier releases confined such a command line to loopback, so its intent is unknown.
+bool would_open_to_network(const Config& config, const RedisSurroundings& surroundings) {
+  const GivenSettings& given = config.given;
+  const bool has_password = given.has("requirepass") || given.has("requirepass_file");
+  return given.has_own_syntax() && !expects_remote_clients(given) && !given.has("listen") &&
+         !config.redis.default_listeners.empty() &&
+         (surroundings.acl_file_has_nopass || (!config.clients.protected_mode && !has_password));
 }
 
-bool has_any_import_marker(const RedisOptions& redis) {
-  std::error_code error;
-  for (std::filesystem::directory_iterator it(redis.in_dir("."), error), end; !error && it != end;
-       it.increment(error)) {
-    if (it->path().extension() == kImportMarkerSuffix) return true;
-  }
-  return false;
-}
-
-bool was_imported(const std::string& data_dir) {
-  const auto identity = storage::peek_identity(data_dir);
-  return identity && identity->has_value() && !(*identity)->import_digest.empty();
-}
-
-bool has_files_to_import(const RedisOptions& redis) {
-  const std::string manifest = redis.appenddirname + "/" + redis.appendfilename + ".manifest";
-  return (!redis.dbfilename.empty() && may_exist(redis.in_dir(redis.dbfilename))) ||
-         (redis.appendonly.value_or(false) &&
-          (may_exist(redis.in_dir(manifest)) || may_exist(redis.in_dir(redis.appendfilename))));
-}
-
-// Gives each instance in `dir` its own data directory. Release 1.2 used the same name for all.
-void choose_data_directory(Config& config) {
-  const RedisOptions& redis = config.given.redis();
-  const std::string name = redis.instance_name();
-  const std::string usual = config.data_dir;
+// Gives each instance in `dir` its own data directory. Release 1.2 used `usual` for all.
+std::string instance_directory(const std::string& usual, const std::string& name,
+                               const RedisSurroundings& surroundings) {
   const std::string own = usual + "-" + name;
-  const std::string owner = owner_of(usual);
-  bool uses_own = false;
-  if (may_exist(own) || !owner.empty()) {
-    uses_own = owner != name;
-  } else if (std::error_code unused;
-             !may_exist(usual) || std::filesystem::is_empty(usual, unused)) {
-    uses_own = name != RedisOptions().instance_name();
-  } else if (may_exist(usual + kRedisStyleMarker) && !has_import_marker(redis) &&
-             has_any_import_marker(redis) && was_imported(usual)) {
-    // Release 1.2 has imported another dump, and would have marked this one at any later start.
-    // Without files, this may be the same instance with a new dbfilename, which 1.2 has served.
-    uses_own = has_files_to_import(redis);
-  }
-  if (uses_own) config.data_dir = own;
+  const auto found = surroundings.directories.find(usual);
+  const Directory shared =
+      found != surroundings.directories.end() ? found->second : Directory{.is_empty = true};
+  const std::string owner = shared.owner.value_or("");
+  if (surroundings.directories.contains(own) || !owner.empty()) return owner == name ? usual : own;
+  if (shared.is_empty) return name == RedisOptions().instance_name() ? usual : own;
+  // Release 1.2 has imported another dump, and would have marked this one at any later start.
+  // Without files, this may be the same instance with a new dbfilename, which 1.2 has served.
+  const bool belongs_to_another = shared.owner && shared.was_imported &&
+                                  surroundings.has_any_import_marker &&
+                                  !surroundings.has_import_marker;
+  return belongs_to_another && surroundings.has_files_to_import ? own : usual;
 }
 
-void plan_redis_files(Config& config, bool is_redis_style_directory) {
+std::string choose_data_directory(const Config& config, const RedisSurroundings& surroundings) {
+  const GivenSettings& given = config.given;
+  if (given.has("data_dir") || !(is_redis_style(config) || expects_remote_clients(given)))
+    return config.data_dir;
+  const std::string name = given.redis().instance_name();
+  std::string chosen = instance_directory(config.data_dir, name, surroundings);
+  const std::filesystem::path working = surroundings.writable_working_directory;
+  if (!given.is_in_image() || !given.redis().dir.empty() || working.empty() ||
+      surroundings.directories.contains(chosen))
+    return chosen;
+  // The image's data directory is absolute, but Redis's volume is at the working directory.
+  std::string local = instance_directory(
+      working / std::filesystem::path(config.data_dir).filename(), name, surroundings);
+  return is_redis_style(config) || surroundings.directories.contains(local) ? local : chosen;
+}
+
+void plan_redis_files(Config& config, const Directory& directory,
+                      const RedisSurroundings& surroundings) {
   const RedisOptions& redis = config.given.redis();
   RedisStart& start = config.redis;
-  const std::string owner = owner_of(config.data_dir);
+  const std::string owner = directory.owner.value_or("");
   // A node that has replaced Redis, and was given --join or --data_dir later, must not leave its
   // dump to grow old.
-  const bool has_adopted =
-      has_import_marker(redis) && config.import_rdb.empty() &&
-      (!config.given.has("data_dir") || may_exist(config.data_dir + kRedisFileRecord));
-  start.keeps_files = is_redis_style_directory && (start.adopts_data || has_adopted) &&
+  const bool has_adopted = surroundings.has_import_marker && config.import_rdb.empty() &&
+                           (!config.given.has("data_dir") || directory.has_file_record);
+  start.keeps_files = !directory.is_native() && (start.adopts_data || has_adopted) &&
                       (owner.empty() || owner == redis.instance_name());
   start.appendonly = redis.appendonly.value_or(false);
   const std::vector<SavePoint> defaults{{3600, 1}, {300, 100}, {60, 10000}};
@@ -195,41 +168,37 @@ void plan_redis_files(Config& config, bool is_redis_style_directory) {
 
 }  // namespace
 
-ConfigResult<> plan_redis_start(Config& config) {
+ConfigResult<> plan_redis_start(Config& config, const RedisSurroundings& surroundings) {
   const GivenSettings& given = config.given;
   const RedisOptions& redis = given.redis();
   if (!redis.users.empty() && !config.acl_file.empty()) {
     return bad_setting(
         "aclfile", "--aclfile cannot be combined with 'user' directives; move them into that file");
   }
-  if (!given.has("data_dir") && given.is_redis_style()) choose_data_directory(config);
-  const bool marked = may_exist(config.data_dir + kRedisStyleMarker);
-  const bool managed = given.has("data_dir") || given.has("cluster") || config.may_join() ||
-                       config.replica.shard != 1;
-  config.redis.adopts_data = !managed && (marked || given.is_redis_style());
+  config.data_dir = choose_data_directory(config, surroundings);
+  const auto found = surroundings.directories.find(config.data_dir);
+  const Directory directory = found != surroundings.directories.end() ? found->second : Directory();
+  // An existing directory keeps its mode and its ports.
+  config.redis.adopts_data = directory.owner ? !names_directory_or_cluster(config)
+                                             : !directory.has_identity && is_redis_style(config);
   if (!redis.used && !config.redis.adopts_data) return {};
 
-  const auto identity = storage::peek_identity(config.data_dir);
-  const bool keeps_its_ports = identity && identity->has_value() && !marked;
-  plan_redis_files(config, !keeps_its_ports);
+  plan_redis_files(config, directory, surroundings);
+  const bool by_default = !directory.is_native() && !given.has("standalone_listen");
+  plan_redis_listeners(config, redis_bind_hosts(config, surroundings),
+                       by_default || !redis.bind.empty());
+  if (!directory.owner && would_open_to_network(config, surroundings)) {
+    return bad_setting("",
+                       "port 6379 would admit remote clients without a password. To replace Redis "
+                       "in that way, add '--port 6379'; otherwise, add --data_dir");
+  }
   const bool restricted = !redis.bind.empty() || redis.tls_port != 0 || redis.port == 0;
-  const bool by_default = (redis.used || config.redis.adopts_data) && !keeps_its_ports &&
-                          !given.has("standalone_listen");
-  plan_redis_listeners(config, by_default || !redis.bind.empty());
-  if (restricted || (!keeps_its_ports && (redis.port || has_busy_default_port(config))))
+  // A port that the user has not asked for must not keep a replacement for Redis from starting.
+  const bool avoids_own_ports =
+      redis.port || (config.redis.adopts_data && surroundings.own_port_is_busy);
+  if (restricted || (!directory.is_native() && avoids_own_ports))
     return close_default_ports(config);
   return {};
-}
-
-Result<> claim_data_directory(const Config& config) {
-  if (!owner_of(config.data_dir).empty() || !config.given.is_redis_style()) return {};
-  const RedisOptions& redis = config.given.redis();
-  LOG_IF(WARNING, !has_import_marker(redis)) << fmt::format(
-      "{} was created by release 1.2, and now belongs to the instance with dbfilename '{}'. If it "
-      "has another instance's data, stop this node, and see \"Existing data\" in "
-      "docs/operating/replacing-redis.md",
-      config.data_dir, redis.dbfilename);
-  return storage::replace_file(config.data_dir + kRedisStyleMarker, redis.instance_name());
 }
 
 }  // namespace raftkv::server

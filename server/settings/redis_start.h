@@ -2,9 +2,12 @@
 // docs/operating/replacing-redis.md.
 #pragma once
 
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
 #include <vector>
 
-#include "base/error.h"
 #include "server/command/config/save_points.h"
 #include "server/net/sockets.h"
 #include "server/settings/config_error.h"
@@ -30,11 +33,33 @@ struct RedisStart {
   unsigned umask = 077;  // with which the process was started
 };
 
-// Sets `config.redis`, and adjusts the settings that depend on it. Call this before the addresses
-// are parsed. It reads the data directory, but changes no file.
-ConfigResult<> plan_redis_start(Config& config);
+// What plan_redis_start() needs to know about this machine.
+struct RedisSurroundings {
+  struct Directory {
+    bool is_empty = false;
+    std::optional<std::string> owner{};  // the content of kRedisStyleMarker, if that exists
+    bool has_identity = false;
+    bool was_imported = false;
+    bool has_file_record = false;  // kRedisFileRecord
 
-// Records in kRedisStyleMarker which instance a directory of release 1.2 belongs to. Blocks.
-Result<> claim_data_directory(const Config& config);
+    bool is_native() const { return has_identity && !owner; }
+  };
+
+  std::map<std::string, Directory> directories{};  // the possible data directories that exist
+  std::string writable_working_directory{};        // empty if it is not writable
+  bool has_files_to_import = false;
+  bool has_import_marker = false;      // of this instance
+  bool has_any_import_marker = false;  // of any instance in `dir`
+  bool acl_file_has_nopass = false;
+  bool own_port_is_busy = false;         // RaftKV's default client port or peer port
+  std::set<std::string> absent_hosts{};  // optional addresses of `bind` that this machine lacks
+};
+
+// Blocks, but changes no file.
+RedisSurroundings survey_redis_surroundings(const Config& config);
+
+// Sets `config.redis`, the data directory and the addresses that depend on them. It does no I/O.
+// Call this before the addresses are parsed.
+ConfigResult<> plan_redis_start(Config& config, const RedisSurroundings& surroundings);
 
 }  // namespace raftkv::server

@@ -138,6 +138,19 @@ void warn_about_other_directories(const std::string& data_dir) {
   }
 }
 
+// Records which instance a directory of release 1.2 belongs to.
+Result<> claim_data_directory(const Config& config, const RedisPaths& paths) {
+  const std::string marker = config.data_dir + kRedisStyleMarker;
+  if (!settings_text::read(marker).value_or("").empty()) return {};
+  const RedisOptions& redis = config.given.redis();
+  LOG_IF(WARNING, !may_exist(paths.import_marker())) << fmt::format(
+      "{} was created by release 1.2, and now belongs to the instance with dbfilename '{}'. If it "
+      "has another instance's data, stop this node, and see \"Existing data\" in "
+      "docs/operating/replacing-redis.md",
+      config.data_dir, redis.dbfilename);
+  return storage::replace_file(marker, redis.instance_name());
+}
+
 StartFacts::File classify_file(const std::string& print, const KnownVersions& known) {
   using enum StartFacts::File;
   if (print.empty()) return kAbsent;
@@ -457,7 +470,7 @@ Result<> RedisAdoption::carry_out() {
   if (has_just_imported_) RAFTKV_TRY(remove_temporary_files());
   accept_files();
   // These failures are not fatal, because a node with a full disk must still serve reads.
-  Result<> recorded = claim_data_directory(config_);
+  Result<> recorded = claim_data_directory(config_, paths_);
   if (recorded && (facts_.dump != File::kAbsent || decision_.concerns_aof))
     recorded = files_.write_import_marker();
   files_.remember_dump_time();
@@ -493,16 +506,18 @@ void explain_native_start(const Config& config) {
   if (given.has("cluster") || config.may_join() || config.replica.shard != 1) return;
   const bool own_directory = given.has("data_dir");
   if (own_directory && !given.redis().used) return;
-  LOG_IF(INFO, !own_directory && !config.redis.adopts_data && !given.has("standalone_listen"))
-      << "port 6379 is not opened by default, because the command line has RaftKV's own flags; to "
-         "open it, add '--port 6379'";
+  const char* const reason = own_directory ? "the node was started with --data_dir"
+                                           : "the node's first start did not replace Redis";
+  LOG_IF(INFO, !own_directory && !given.redis().used && !given.has("standalone_listen"))
+      << "port 6379 is not opened by default, because " << reason
+      << "; to open it, add '--port 6379'";
   const std::string dump = given.redis().in_dir(given.redis().dbfilename);
   const auto identity = storage::peek_identity(config.data_dir).value_or(std::nullopt);
   if (!may_exist(dump) || (identity && !identity->import_digest.empty())) return;
   LOG(WARNING) << fmt::format(
-      "{0} is not loaded, because the node was started with {1}. To replace the node's data with "
+      "{0} is not loaded, because {1}. To replace the node's data with "
       "that file, stop the node, move {2} elsewhere, and add --import_rdb={0}",
-      dump, own_directory ? "--data_dir" : "RaftKV's own flags", config.data_dir);
+      dump, reason, config.data_dir);
 }
 
 Result<RedisFiles> open_redis_files(const Config& config) {

@@ -8,6 +8,7 @@ import signal
 import socket
 import subprocess
 import time
+import unittest
 from pathlib import Path
 
 import pytest
@@ -259,6 +260,11 @@ class Ports(InFolder):
             self.start("--save", "", "--loglevel", "warning")
         self.assertEqual(listening_ports(), {6379})
 
+    def test_flags_that_used_to_mean_loopback_do_not_open_the_node_to_the_network(self):
+        for words in ["--protected-mode", "no"], ["--aclfile", self.write("users", "user default off", "user app on NOPASS ~* +@all")]:
+            self.assertIn("add '--port 6379'", self.refusal(*words, "--log_format=json"))
+        self.assertEqual(os.listdir(self.home), ["users"])
+
     def test_a_directory_of_another_kind_of_start_gets_no_new_port_unless_asked(self):
         for words in ["--protected_mode=false"], []:
             with self.running(*words, awaited="is running release"):
@@ -344,14 +350,33 @@ class ExistingData(InFolder):
         self.start()
         self.assertEqual(call("LLEN", "jobs"), 2)
 
-    def test_a_start_with_flags_of_raftkv_explains_how_to_replace_redis(self):
+    def test_a_logging_flag_changes_neither_the_data_nor_the_ports(self):
         self.leave_redis_data()
-        words = "--maxmemory", "100mb", "--log_format=json"
-        with self.running(*words, awaited="is running release") as node:
-            self.assertRegex(node.log(), "(?s)port 6379 is not opened.*dump.rdb is not loaded")
-        shutil.rmtree(self.home / "raftkv-data")
-        self.start(*words, "--port", "6379")
-        self.assertEqual(call("LLEN", "jobs"), 2)
+        self.start("--maxmemory", "100mb", "--log_format=json")
+        self.assertEqual([call("LLEN", "jobs"), listening_ports()], [2, {6379, 7001, 8001, 17001}])
+
+    def test_a_directory_of_another_kind_of_start_imports_nothing_later(self):
+        self.leave_redis_data()
+        for flag in "--data_dir=raftkv-data", "--log_format=json":
+            with self.running(flag, awaited="is running release") as node:
+                until(lambda: call("DBSIZE", port=7001) == 0, 30, "the client port serves")
+        self.assertRegex(node.log(), "(?s)port 6379 is not opened.*dump.rdb is not loaded")
+
+    @pytest.mark.long
+    @unittest.skipUnless("RAFTKV_OLD_SERVER" in os.environ, "needs the previous release in RAFTKV_OLD_SERVER")
+    def test_an_upgrade_and_a_rollback_keep_the_data_and_the_ports(self):
+        lines = ["", "--log_format=json", "--protected-mode no --log_format=json", f"--listen={HOST}:7001", "--appendonly yes"]
+        for line in *lines, "--dbfilename shop.rdb", "--data_dir=own --save 1 1":
+            subprocess.run(["find", self.home, "-mindepth", "1", "-delete"], check=True)
+            self.leave_redis_data()
+            seen = []
+            for count, program in enumerate([os.environ["RAFTKV_OLD_SERVER"], SERVER] * 2, start=1):
+                self.program = [program]
+                with self.running(*line.split(), awaited="is running release"):
+                    until(lambda: call("GET", "none", port=7001) is None, 30, "the client port serves")
+                    self.assertEqual(call("INCR", "x", port=7001), count, line)
+                    seen.append((call("LLEN", "jobs", port=7001), listening_ports(), call("CONFIG", "GET", "bind", port=7001)))
+            self.assertEqual(seen, seen[:1] * 4, line)
 
     def test_a_node_with_its_own_data_dir_imports_nothing(self):
         self.leave_redis_data()
@@ -371,3 +396,11 @@ class ExistingData(InFolder):
         self.start("valkey-server", self.write("redis.conf", "dir ./", "protected-mode yes", "bind 127.0.0.1"), flag)
         self.assertEqual([call("LLEN", "jobs"), setting("protected-mode")], [3, "yes"])
         self.assertEqual(listening_ports(), {6379})
+
+    def test_the_image_keeps_its_data_in_the_working_directory(self):
+        for count in 1, 2:  # each container has a new /data
+            script = self.write("entrypoint", Path(ROOT, "docker/entrypoint.sh").read_text().replace("/data", f"{self.home}/data{count}"))
+            self.program = ["env", f"PATH={os.path.dirname(SERVER)}:{os.environ['PATH']}", "sh", script]
+            (self.home / f"data{count}").mkdir()
+            with self.running():
+                self.assertEqual(call("INCR", "x"), count)
