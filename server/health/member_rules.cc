@@ -192,6 +192,15 @@ void diagnose_process(const std::string& who, const NodeReport& report, uint64_t
                    fmt::format("The external replica {}.", report.replica_problem),
                    "Do not switch applications to that server until it has all the data."});
   }
+  if (report.rejected_replicaof) {
+    all.push_back(
+        {Severity::kWarning, Rule::kExternalReplica, id,
+         fmt::format("A client has sent REPLICAOF to {}, which cannot follow another server. If "
+                     "Sentinel has promoted a replica, both servers now accept writes.",
+                     who),
+         "Run SENTINEL REMOVE on each Sentinel, and direct all clients to one server. The other "
+         "server may have writes that this one lacks."});
+  }
   if (is_near_limit(report.resident_bytes, report.usable_bytes)) {
     all.push_back(
         {Severity::kWarning, Rule::kProcessMemory, id,

@@ -1,5 +1,7 @@
 #include "server/health/monitor.h"
 
+#include <glog/logging.h>
+
 #include <algorithm>
 #include <array>
 #include <numeric>
@@ -186,7 +188,8 @@ NodeReport HealthMonitor::build_own_report() {
       .files_lost = process_.files_lost,
       .needed_bytes = process_.disk_needed_bytes,
       .disk_contents = process_.disk_contents,
-      .keys = host_.dataset.databases().size()};
+      .keys = host_.dataset.databases().size(),
+      .rejected_replicaof = rejected_replicaof()};
   if (process_.flush.index != 0) {
     report.flush_index = process_.flush.index;
     report.flush_keys = process_.flush.keys;
@@ -373,6 +376,22 @@ bool HealthMonitor::drops_clients() {
   const uint64_t dropped =
       stats.evicted_clients + stats.query_limit_disconnections + stats.output_limit_disconnections;
   return dropped_clients_.update(dropped, now_us_, 2 * kHalfMinuteUs);
+}
+
+// Sentinel repeats the command every few seconds for as long as it monitors the node.
+bool HealthMonitor::rejected_replicaof() {
+  const auto& commands = host_.node.stats().commands;
+  uint64_t calls = 0;
+  for (const char* name : {"replicaof", "slaveof"}) {
+    if (const auto found = commands.find(name); found != commands.end())
+      calls += found->second.calls;
+  }
+  const bool rejected = replicaof_calls_.update(calls, now_us_, 10 * kHalfMinuteUs);
+  LOG_IF(WARNING, rejected && !own_.rejected_replicaof)
+      << "rejected REPLICAOF, because this node cannot follow another server. If Sentinel has "
+         "promoted a replica, both servers now accept writes: run SENTINEL REMOVE on each "
+         "Sentinel, and direct all clients to one server";
+  return rejected;
 }
 
 // Returns the p99 fsync latency of the last 30 to 60 s; 0 if there were fewer than 100 syncs.

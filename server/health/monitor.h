@@ -79,6 +79,7 @@ class HealthMonitor {
   uint64_t write_wait_us(const raft::Status& status);
   bool lacks_memory();
   bool drops_clients();
+  bool rejected_replicaof();
   void broadcast_report();
   void record_history_sample(uint64_t second);
   void update_caught_up();
@@ -119,6 +120,7 @@ class HealthMonitor {
   std::pair<raft::Term, uint64_t> last_contact_;
   std::deque<uint64_t> reconnects_us_;  // when contact with that leader was regained
   RecentGrowth memory_errors_;
+  RecentGrowth replicaof_calls_;
   RecentGrowth dropped_clients_;
 
   // The time and the counters at the previous build_own_report(), from which rates and latencies

@@ -54,6 +54,7 @@ enum NodeReportTag : uint8_t {
   kLinkFlaps,
   kLogProblem,
   kDumpProblem,
+  kRejectedReplicaof,
 };
 
 // Their tags follow kFirstNumberTag, in this order. Add new ones at the end.
@@ -252,6 +253,7 @@ std::string encode_node_report(const NodeReport& report) {
     put_field(message, kLogProblem, truncate_report_text(report.log_problem));
   if (!report.dump_problem.empty())
     put_field(message, kDumpProblem, truncate_report_text(report.dump_problem));
+  if (report.rejected_replicaof) put_field(message, kRejectedReplicaof, uint8_t{1});
   uint8_t tag = kFirstNumberTag;
   for (const auto number : kReportNumbers) put_field(message, tag++, report.*number);
   return message;
@@ -285,6 +287,7 @@ std::optional<NodeReport> decode_node_report(std::string_view message) {
   report.rolled_back = flag(kRolledBack);
   report.long_script = flag(kLongScript);
   report.link_flaps = flag(kLinkFlaps);
+  report.rejected_replicaof = flag(kRejectedReplicaof);
   if (uint8_t fitness = 0; fields->get(kFitness, fitness))
     report.fitness = std::min(static_cast<raft::Fitness>(fitness), raft::Fitness::kUnfit);
   if (std::string speed; fields->get(kNodeSpeed, kTextMax, speed))

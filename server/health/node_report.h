@@ -99,6 +99,7 @@ struct NodeReport {
   std::optional<NodeSpeed> speed{};
   raft::Fitness fitness = raft::Fitness::kFit;  // raft::Status::fitness
   bool link_flaps = false;  // it has repeatedly lost and regained contact with the same leader
+  bool rejected_replicaof = false;  // in the last minutes
 
   friend bool operator==(const NodeReport&, const NodeReport&) = default;
 };

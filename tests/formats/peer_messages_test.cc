@@ -285,6 +285,14 @@ TEST(PeerMessages, DumpProblem) {
                 3);
 }
 
+// Likewise.
+TEST(PeerMessages, RejectedReplicaof) {
+  NodeReport report;
+  report.rejected_replicaof = true;
+  expect_frozen("node report with a rejected REPLICAOF", report, encode_node_report,
+                decode_node_report, 4);
+}
+
 TEST(PeerMessages, SideMessagesOfMembers) {
   expect_frozen("digest report", DigestReport{1, {2, 3}}, encode_digest_report,
                 decode_digest_report);

@@ -273,6 +273,23 @@ class Ports(InFolder):
         self.assertEqual(listening_ports(), {6379, 7001, 8001, 17001})
 
 
+class Sentinel(InFolder):
+    def check_report(self, demote):
+        node = self.start("--port", "6379")
+        with Connection((HOST, 6379), SECONDS) as client:
+            self.assertIn("REPLICAOF not allowed", str(demote(client)))
+        until(lambda: "SENTINEL REMOVE" in node.log(), 30, "the log has the advice")
+        doctor = subprocess.run([CLI, "doctor", "--nodes", f"{HOST}:6379"], capture_output=True, text=True, timeout=SECONDS)
+        self.assertRegex(doctor.stdout, r"(?s)REPLICAOF.*SENTINEL\s+REMOVE")
+
+    def test_a_rejected_replicaof_is_reported(self):
+        self.check_report(lambda client: client.call("REPLICAOF", HOST, 6380))
+
+    def test_the_transaction_of_a_sentinel_is_reported(self):
+        lines = "MULTI", f"SLAVEOF {HOST} 6380", "CONFIG REWRITE", "CLIENT KILL TYPE normal", "CLIENT KILL TYPE pubsub", "EXEC"
+        self.check_report(lambda client: client.pipeline([line.split() for line in lines]))
+
+
 class ClusterWideSettings(InFolder):
     def test_a_single_node_applies_them_at_each_start(self):
         with self.running("--maxmemory-policy", "allkeys-lru", "--notify-keyspace-events", "Ex"):
