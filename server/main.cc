@@ -10,6 +10,7 @@
 #include <cerrno>
 #include <csignal>
 #include <cstdio>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -49,23 +50,6 @@ DEFINE_bool(yes_i_accept_data_loss, false, "Allows --force_new_cluster to make c
 DEFINE_bool(set_data_aside, false,
             "Moves the files in --data_dir into a new subdirectory, so that the node starts with "
             "no data. Stop the node first.");
-DEFINE_string(list_backup, "",
-              "Lists the backups in this archive or data directory, then exits. Used by "
-              "'raftkv-cli backup list'.");
-DEFINE_string(
-    restore, "",
-    "Restores data from this archive or data directory, then exits. Used by 'raftkv-cli restore'.");
-DEFINE_string(restore_out, "", "The path of the RDB file written by --restore.");
-DEFINE_string(restore_until, "", "With --restore: the point in time to restore to.");
-DEFINE_uint64(restore_before_index, 0,
-              "With --restore: stops just before the log entry with this index.");
-DEFINE_uint32(restore_shard, 0, "Restricts --restore and --list_backup to this shard.");
-DEFINE_string(restore_slots, "",
-              "With --restore and --restore_shard: the slots to restore. Their keys are collected "
-              "from all archives.");
-DEFINE_string(restore_cluster_id, "", "With --restore: the ID of the cluster to restore.");
-DEFINE_bool(restore_plan, false, "With --restore: only prints the plan for the whole cluster.");
-DEFINE_bool(print_json, false, "Makes --list_backup and --restore print a single JSON object.");
 DEFINE_bool(print_commands_md, false,
             "Prints docs/reference/commands.md, generated from the command table.");
 DEFINE_bool(print_metrics_md, false,
@@ -190,17 +174,20 @@ int main(int argc, char** argv) {
   const mode_t inherited_umask = umask(S_IRWXG | S_IRWXO);
   raftkv::server::lift_soft_fd_limit();
   FLAGS_logtostderr = true;
+  if (!arguments.empty() && arguments[0] == raftkv::storage::RestoreJob::kFlag) {
+    const auto job = raftkv::storage::RestoreJob::decode(std::span(arguments).subspan(1));
+    return job ? raftkv::server::run_restore_job(*job) : fail(job.error().text, EX_CONFIG);
+  }
   auto given = raftkv::server::GivenSettings::read(arguments);
   if (!given) return fail(given.error().text, EX_CONFIG);
   if (given->redis().secret_in_arguments) raftkv::server::hide_arguments({argv + 1, argv + argc});
   if (given->redis().read_from_pipe && raftkv::server::has_restarted()) {
     return fail("cannot read the configuration from a pipe a second time; start the node again");
   }
-  // An unset variable in a script must not start a node instead, nor one without its settings.
-  for (const char* name : {"config", "list_backup", "restore"}) {
-    const auto flag = gflags::GetCommandLineFlagInfoOrDie(name);
-    if (!flag.is_default && flag.current_value.empty())
-      return fail(fmt::format("--{} requires a path", name), EX_CONFIG);
+  // An unset variable in a script must not start a node without its settings.
+  if (const auto flag = gflags::GetCommandLineFlagInfoOrDie("config");
+      !flag.is_default && flag.current_value.empty()) {
+    return fail("--config requires a path", EX_CONFIG);
   }
   if (FLAGS_print_commands_md) {
     std::fputs(raftkv::server::commands_markdown(raftkv::server::CommandTable::instance()).c_str(),
@@ -214,21 +201,6 @@ int main(int argc, char** argv) {
   if (FLAGS_print_settings_md) {
     std::fputs(raftkv::server::settings_markdown().c_str(), stdout);
     return 0;
-  }
-  if (!FLAGS_list_backup.empty()) {
-    return raftkv::server::run_list_backup(FLAGS_list_backup, FLAGS_restore_shard,
-                                           FLAGS_print_json);
-  }
-  if (!FLAGS_restore.empty()) {
-    return raftkv::server::run_restore({.from = FLAGS_restore,
-                                        .out = FLAGS_restore_out,
-                                        .until = FLAGS_restore_until,
-                                        .before_index = FLAGS_restore_before_index,
-                                        .shard = FLAGS_restore_shard,
-                                        .slots = FLAGS_restore_slots,
-                                        .cluster_id = FLAGS_restore_cluster_id,
-                                        .only_plans = FLAGS_restore_plan,
-                                        .json = FLAGS_print_json});
   }
   // After a restart in place (restart_process.h), ps and pgrep would know this process as "exe".
   prctl(PR_SET_NAME, program_invocation_short_name);

@@ -10,6 +10,7 @@
 
 #include "client/backup/backup_records.h"
 #include "client/backup/retention.h"
+#include "storage/archive/restore_job.h"
 #include "storage/disk/run_program.h"
 
 namespace raftkv::client {
@@ -95,10 +96,12 @@ class SystemPorts final : public BackupPorts {
 Result<TrialRestore> SystemPorts::try_restore(const storage::Location& archive) {
   RAFTKV_TRY(archive.check_program());
   const auto scratch = RAFTKV_TRY(storage::ScratchDirectory::create());
-  const auto ran = RAFTKV_TRY(storage::run_program(
-      {.arguments = {server_program(), "--restore=" + archive.argument(),
-                     "--restore_out=" + scratch->path() + "/dump.rdb", "--print_json"},
-       .capture_errors = false}));
+  const storage::RestoreJob job{
+      .from = archive.argument(), .out = scratch->path() + "/dump.rdb", .json = true};
+  std::vector<std::string> arguments = job.encode();
+  arguments.insert(arguments.begin(), server_program());
+  const auto ran =
+      RAFTKV_TRY(storage::run_program({.arguments = arguments, .capture_errors = false}));
   if (ran.exit_code == storage::ProgramResult::kNotStarted) return std::unexpected(kNeedsServer);
   auto report = nlohmann::json::parse(ran.output, nullptr, false);
   if (!report.is_object()) {

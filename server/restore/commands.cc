@@ -279,36 +279,35 @@ Result<Json> list_backup(const std::string& from, uint32_t shard, bool json) {
   return result;
 }
 
-}  // namespace
-
-int run_restore(const RestoreArguments& call) {
-  if (call.only_plans && (!call.out.empty() || call.shard != 0))
-    return report_error("restore", call.json, "--plan cannot be combined with --out or --shard",
+int run_restore(const storage::RestoreJob& job) {
+  const bool has_until = job.until != storage::RestoreJob::kNewest;
+  if (job.only_plans && (!job.out.empty() || job.shard != 0))
+    return report_error("restore", job.json, "--plan cannot be combined with --out or --shard",
                         kExitUsage);
-  if (call.out.empty() && !call.only_plans)
-    return report_error("restore", call.json, "--out is required without --plan", kExitUsage);
-  if (!call.until.empty() && call.before_index != 0) {
-    return report_error("restore", call.json, "--until cannot be combined with --before_index",
+  if (job.out.empty() && !job.only_plans)
+    return report_error("restore", job.json, "--out is required without --plan", kExitUsage);
+  if (has_until && job.before_index != 0) {
+    return report_error("restore", job.json, "--until cannot be combined with --before_index",
                         kExitUsage);
   }
-  if (const auto slots = SlotSet::parse(call.slots); !slots)
-    return report_error("restore", call.json, "--slots: " + slots.error().text, kExitUsage);
-  if (!call.slots.empty() && (call.shard == 0 || call.before_index != 0)) {
-    return report_error("restore", call.json,
+  if (const auto slots = SlotSet::parse(job.slots); !slots)
+    return report_error("restore", job.json, "--slots: " + slots.error().text, kExitUsage);
+  if (!job.slots.empty() && (job.shard == 0 || job.before_index != 0)) {
+    return report_error("restore", job.json,
                         "--slots requires --shard, and cannot be combined with --before_index",
                         kExitUsage);
   }
   std::optional<int64_t> until_us;
-  if (!call.until.empty()) {
-    const auto parsed = parse_time(call.until);
+  if (has_until) {
+    const auto parsed = parse_time(job.until);
     if (!parsed)
-      return report_error("restore", call.json, "--until: " + parsed.error().text, kExitUsage);
+      return report_error("restore", job.json, "--until: " + parsed.error().text, kExitUsage);
     until_us = *parsed;
   }
-  if (call.only_plans) return print_plan(verified_plan(call, until_us), call.json);
-  const auto files = restore_files(call, until_us);
-  if (!files) return report_error("restore", call.json, files.error());
-  if (call.json) {
+  if (job.only_plans) return print_plan(verified_plan(job, until_us), job.json);
+  const auto files = restore_files(job, until_us);
+  if (!files) return report_error("restore", job.json, files.error());
+  if (job.json) {
     Json all = Json::array();
     for (const RestoredFile& file : *files) all.push_back(json_of(file));
     print_json(all.size() == 1 ? all.front() : Json{{"ok", true}, {"shards", all}});
@@ -316,7 +315,7 @@ int run_restore(const RestoreArguments& call) {
   }
   for (const RestoredFile& file : *files) {
     for (const std::string& warning : file.warnings) fmt::print(stderr, "warning: {}\n", warning);
-    if (files->size() == 1 && file.shard != 0 && call.shard == 0)
+    if (files->size() == 1 && file.shard != 0 && job.shard == 0)
       fmt::print(stderr, "warning: the file contains only the keys of shard {}\n", file.shard);
     fmt::print("{}: keys={} index={} time=\"{}\"\n", file.path, file.keys, file.index,
                time_text(file.unix_us));
@@ -328,11 +327,17 @@ int run_restore(const RestoreArguments& call) {
   return 0;
 }
 
-int run_list_backup(const std::string& from, uint32_t shard, bool json) {
-  const auto result = list_backup(from, shard, json);
-  if (!result) return report_error("backup list", json, result.error());
-  if (json) print_json(*result);
+int run_list_backup(const storage::RestoreJob& job) {
+  const auto result = list_backup(job.from, job.shard, job.json);
+  if (!result) return report_error("backup list", job.json, result.error());
+  if (job.json) print_json(*result);
   return result->at("ok") == true ? 0 : kExitFailed;
+}
+
+}  // namespace
+
+int run_restore_job(const storage::RestoreJob& job) {
+  return job.only_lists ? run_list_backup(job) : run_restore(job);
 }
 
 }  // namespace raftkv::server

@@ -10,9 +10,8 @@
 #include <variant>
 
 #include "base/check.h"
-#include "server/command/core/pattern_results.h"
+#include "server/replica/apply/entry_replayer.h"
 #include "server/replica/format/digest_codec.h"
-#include "server/replica/format/payload.h"
 #include "storage/data/cluster_version.h"
 #include "storage/snapshot/snapshot_directory.h"
 
@@ -64,10 +63,13 @@ Result<LoggedSkipsAndVerdict> find_skips_and_verdict(const History& history, raf
                              walked.error().text, before_index_flags(shard, read + 1)));
 }
 
-class Replay {
+class Replay final : private ReplayObserver {
  public:
   Replay(OfflineState& state, LoggedSkipsAndVerdict decisions)
-      : state_(state), machine_(state.machine), decisions_(std::move(decisions)) {}
+      : state_(state),
+        machine_(state.machine),
+        replayer_(state.machine, *this),
+        decisions_(std::move(decisions)) {}
 
   // Applies `entry` to the state machine. False on failure; error() says why.
   bool apply(const raft::Entry& entry) {
@@ -79,56 +81,22 @@ class Replay {
     machine_.advance_to(entry);
     constexpr size_t kFreeingSteps = 32;
     machine_.databases().work_slice(kFreeingSteps);
-    if (!entry.payload) return true;
     if (entry.kind == raft::EntryKind::kInternal) return apply_internal(entry);
-    return entry.kind != raft::EntryKind::kCommands || apply_commands(entry);
+    if (entry.kind != raft::EntryKind::kCommands) return true;
+    const Result<> replayed = replayer_.replay_commands(entry);
+    return replayed.has_value() || fail(fmt::format("{}; use a newer release to replay entry {}",
+                                                    replayed.error().text, entry.index));
   }
   const std::string& error() const { return error_; }
   raft::Index compared_index() const { return compared_index_; }
 
  private:
-  bool apply_commands(const raft::Entry& entry) {
-    reader_.reset(*entry.payload);
-    machine_.set_replay_inputs({.time_us = entry.time_us, .seed = entry.index});
-    for (CommandPosition place{.index = entry.index}; !reader_.done();) {
-      const PayloadReader::Record record = reader_.next();
-      if (record == PayloadReader::Record::kReplayInputs)
-        machine_.set_replay_inputs(reader_.replay_inputs());
-      if (record == PayloadReader::Record::kExpiry) machine_.expire(reader_.expiry_limit());
-      if (record != PayloadReader::Record::kCommand) continue;
-      ++place.ordinal;
-      if (!apply_command(place)) return false;
-    }
-    return true;
-  }
-
-  bool apply_command(CommandPosition place) {
-    if (decisions_.skipped.contains(place)) {
-      machine_.skip_write();
-      return true;
-    }
-    const CommandSpec* spec = CommandTable::instance().resolve(reader_.args());
-    if (spec == nullptr || !spec->is_data()) {
-      return fail(fmt::format("log entry {} contains a command that requires a newer release",
-                              place.index));
-    }
-    if (!spec->is_write()) return true;
-    resp::ReplyWriter reply(discarded_replies_);
-    PatternResults logged(reader_.pattern_results());
-    machine_.run_write(*spec, reader_.args(), reader_.database(), logged, reply);
-    discarded_replies_.clear();
-    return true;
+  bool begin_command(CommandPosition position) override {
+    return !decisions_.skipped.contains(position);
   }
 
   bool apply_internal(const raft::Entry& entry) {
-    static_assert(std::variant_size_v<InternalEntry> == 5, "does the new kind change the state?");
-    const InternalEntry what = decode_internal_entry(*entry.payload);
-    if (const auto* reset = std::get_if<ClockReset>(&what)) {
-      machine_.databases().set_unix_epoch(reset->unix_epoch);
-    } else if (const auto* upgrade = std::get_if<Upgrade>(&what)) {
-      machine_.databases().set_cluster_version(
-          std::max(machine_.cluster_version(), upgrade->version));
-    }
+    const InternalEntry what = replayer_.replay_internal(entry);
     const auto* check = std::get_if<DigestCheck>(&what);
     if (check == nullptr || entry.index != decisions_.verdict.index) return true;
     compared_index_ = entry.index;
@@ -149,9 +117,8 @@ class Replay {
 
   OfflineState& state_;
   StateMachine& machine_;
+  EntryReplayer replayer_;
   const LoggedSkipsAndVerdict decisions_;
-  PayloadReader reader_{""};
-  resp::ReplyBuffer discarded_replies_ = resp::ReplyBuffer::unread();
   raft::Index compared_index_ = 0;
   std::string error_;
 };

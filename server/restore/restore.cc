@@ -130,8 +130,8 @@ RestoredFiles restore_shard(const RestorePlan& plan, const RestoreRequest& reque
 // that of a former owner.
 class SlotRestore {
  public:
-  SlotRestore(RestorePlan plan, const RestoreArguments& call)
-      : plan_(std::move(plan)), call_(call), wanted_(*SlotSet::parse(call.slots)) {
+  SlotRestore(RestorePlan plan, const storage::RestoreJob& job)
+      : plan_(std::move(plan)), job_(job), wanted_(*SlotSet::parse(job.slots)) {
     // If shards were added after the backup, the only group has become shard 1 of a cluster whose
     // ID is not known here.
     if (ArchivedShard& only = plan_.archives.front(); only.number == 0) {
@@ -144,12 +144,11 @@ class SlotRestore {
   RestoredFiles run(std::optional<int64_t> until_us, StagedFile& result) {
     std::vector<SlotSource> sources = RAFTKV_TRY(find_sources(until_us));
     // The others are written to files first, so that only the result must fit into memory.
-    std::ranges::stable_partition(sources, [this](const SlotSource& source) {
-      return source.archive->number != call_.shard;
-    });
+    std::ranges::stable_partition(
+        sources, [this](const SlotSource& source) { return source.archive->number != job_.shard; });
     std::list<StagedFile> parts;
     for (const SlotSource& source : std::span(sources).first(sources.size() - 1)) {
-      StagedFile& part = parts.emplace_back(call_.out);
+      StagedFile& part = parts.emplace_back(job_.out);
       RAFTKV_TRY(part.output.open());
       auto state = RAFTKV_TRY(load(source, part));
       RAFTKV_TRY(part.stage(std::move(state)));
@@ -178,7 +177,7 @@ class SlotRestore {
     std::vector<std::pair<const ArchivedShard*, raft::Index>> ends;
     unread_ = plan_.known.live_shards();
     // The lost shard may never have been backed up.
-    if (!plan_.is_subdirectory) std::erase(unread_, call_.shard);
+    if (!plan_.is_subdirectory) std::erase(unread_, job_.shard);
     for (const ArchivedShard& archive : plan_.archives) {
       if (archive.covers && !archive.state) return Failure(archive.state.error());
       // An archive that ends before that time may still have the newest state of a slot.
@@ -193,13 +192,13 @@ class SlotRestore {
     for (const uint32_t number : unread_) {
       warnings_.push_back(fmt::format(
           "{} has no usable archive of shard {}, which may hold newer data for these slots",
-          call_.from, number));
+          job_.from, number));
     }
-    if (plan_.known.find(call_.shard) == nullptr)
+    if (plan_.known.find(job_.shard) == nullptr)
       warnings_.push_back(
-          fmt::format("shard {} does not appear in any archive; check --shard", call_.shard));
+          fmt::format("shard {} does not appear in any archive; check --shard", job_.shard));
     std::vector<SlotSource> sources = find_slot_sources(ends, wanted_);
-    if (sources.empty()) return Failure(call_.from + " contains none of the specified slots");
+    if (sources.empty()) return Failure(job_.from + " contains none of the specified slots");
     return sources;
   }
 
@@ -218,22 +217,22 @@ class SlotRestore {
 
   // The slots have the lowest epoch, so they claim nothing from the shards that run.
   ShardRecord final_record() const {
-    ShardRecord record{.number = call_.shard, .detached = true, .topology = plan_.known};
+    ShardRecord record{.number = job_.shard, .detached = true, .topology = plan_.known};
     Topology& known = record.topology;
     // The shard may be newer than all archives.
-    known.shards.try_emplace(call_.shard, *known.find(1)).first->second.left = false;
+    known.shards.try_emplace(job_.shard, *known.find(1)).first->second.left = false;
     SlotSet found;
     for (const RestoredSlots& part : restored_) {
       found = found | part.slots;
       record.data_time_ms = std::max(record.data_time_ms, part.unix_ms);
     }
     known.slots.assign(record.owned() - found, {});
-    known.slots.assign(found, {.shard = call_.shard, .epoch = 1});
+    known.slots.assign(found, {.shard = job_.shard, .epoch = 1});
     return record;
   }
 
   RestorePlan plan_;
-  const RestoreArguments& call_;
+  const storage::RestoreJob& job_;
   const SlotSet wanted_;
   std::vector<uint32_t> unread_;  // shards whose archives were not searched
   std::vector<RestoredSlots> restored_;
@@ -242,16 +241,16 @@ class SlotRestore {
 
 // Returns act(plan, request) for the plan of the location.
 template <typename Value, typename Act>
-Result<Value> with_plan(const RestoreArguments& call, std::optional<int64_t> until_us, Act act) {
-  const auto all = RAFTKV_TRY(History::open_all(call.from));
-  const RestoreRequest request{.location = storage::Location::parse(call.from)->text(),
+Result<Value> with_plan(const storage::RestoreJob& job, std::optional<int64_t> until_us, Act act) {
+  const auto all = RAFTKV_TRY(History::open_all(job.from));
+  const RestoreRequest request{.location = storage::Location::parse(job.from)->text(),
                                .until_us = until_us,
-                               .before_index = call.before_index,
-                               .cluster_id = call.cluster_id,
-                               .shard = call.slots.empty() ? call.shard : 0};
+                               .before_index = static_cast<raft::Index>(job.before_index),
+                               .cluster_id = job.cluster_id,
+                               .shard = job.slots.empty() ? job.shard : 0};
   const auto archives = RAFTKV_TRY(read_archive_facts(all, request));
   // Unless the cluster is named, an unreadable archive may be the one that covers the time.
-  if (call.cluster_id.empty()) RAFTKV_TRY(check_no_outage(all));
+  if (job.cluster_id.empty()) RAFTKV_TRY(check_no_outage(all));
   const auto plan = plan_restore(archives, request);
   for (const History& history : all) {
     if (plan && std::ranges::count(plan->archives, &history, &ArchivedShard::history) == 0)
@@ -265,9 +264,9 @@ Result<Value> with_plan(const RestoreArguments& call, std::optional<int64_t> unt
 
 }  // namespace
 
-Result<RestorePlan> verified_plan(const RestoreArguments& call, std::optional<int64_t> until_us) {
+Result<RestorePlan> verified_plan(const storage::RestoreJob& job, std::optional<int64_t> until_us) {
   return with_plan<RestorePlan>(
-      call, until_us, [](RestorePlan plan, const RestoreRequest&) -> Result<RestorePlan> {
+      job, until_us, [](RestorePlan plan, const RestoreRequest&) -> Result<RestorePlan> {
         RAFTKV_TRY(check_complete(plan));
         for (const auto& [number, i] : plan.shards)
           RAFTKV_TRY(verify_base(*plan.archives[i].history, plan.archives[i].state->index));
@@ -277,16 +276,15 @@ Result<RestorePlan> verified_plan(const RestoreArguments& call, std::optional<in
       });
 }
 
-RestoredFiles restore_files(const RestoreArguments& call, std::optional<int64_t> until_us) {
-  StagedFile single(call.out);
+RestoredFiles restore_files(const storage::RestoreJob& job, std::optional<int64_t> until_us) {
+  StagedFile single(job.out);
   RAFTKV_TRY(single.output.open());
   return with_plan<std::vector<RestoredFile>>(
-      call, until_us, [&](const RestorePlan& plan, const RestoreRequest& request) {
-        if (!call.slots.empty()) return SlotRestore(plan, call).run(until_us, single);
+      job, until_us, [&](const RestorePlan& plan, const RestoreRequest& request) {
+        if (!job.slots.empty()) return SlotRestore(plan, job).run(until_us, single);
         const bool is_one_shard =
-            call.shard != 0 || plan.is_subdirectory || plan.known.cluster_id.empty();
-        return is_one_shard ? restore_shard(plan, request, single)
-                            : restore_cluster(plan, call.out);
+            job.shard != 0 || plan.is_subdirectory || plan.known.cluster_id.empty();
+        return is_one_shard ? restore_shard(plan, request, single) : restore_cluster(plan, job.out);
       });
 }
 

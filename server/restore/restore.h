@@ -8,8 +8,8 @@
 
 #include "base/error.h"
 #include "base/shard/topology.h"
-#include "server/restore/commands.h"
 #include "server/restore/plan.h"
+#include "storage/archive/restore_job.h"
 #include "storage/data/keyspace.h"
 
 namespace raftkv::server {
@@ -26,16 +26,16 @@ struct RestoredFile {
   data::Keyspace::Digest digest{};  // of the replayed state, with its hidden keys
   uint64_t compared_index = 0;      // see OfflineReplayResult
   std::vector<std::string> warnings{};
-  std::vector<RestoredSlots> slots{};  // only with RestoreArguments::slots
+  std::vector<RestoredSlots> slots{};  // only with RestoreJob::slots
 };
 
 // The plan for the whole cluster, if it is complete and its files have valid checksums. Replays
 // nothing. Its archives have no `history`.
-Result<RestorePlan> verified_plan(const RestoreArguments& call, std::optional<int64_t> until_us);
+Result<RestorePlan> verified_plan(const storage::RestoreJob& job, std::optional<int64_t> until_us);
 
 // One file, or one for each shard. These have each slot exactly once, and no hidden key. The error
 // is a sentence for the operator; with kIo it says nothing about the archive.
-Result<std::vector<RestoredFile>> restore_files(const RestoreArguments& call,
+Result<std::vector<RestoredFile>> restore_files(const storage::RestoreJob& job,
                                                 std::optional<int64_t> until_us);
 
 }  // namespace raftkv::server

@@ -71,7 +71,6 @@ class LogWriter::Impl {
       if (persist.compaction) newest_compaction_ = persist.compaction;
       queue_.push_back(std::move(persist));
       asleep = asleep_;
-      has_queued_work_.store(true, std::memory_order_relaxed);
     }
     // A writer that is awake looks at the queue by itself, which saves a system call.
     if (asleep) wake_.notify_one();
@@ -113,21 +112,12 @@ class LogWriter::Impl {
 
   // Takes the whole queue. False if the writer is shutting down and nothing is left.
   bool wait_for_work(std::vector<raft::DiskWrite>& work) {
-    if (options_.spin_us > 0) spin();
     std::unique_lock lock(mutex_);
     asleep_ = true;
     wake_.wait(lock, [this] { return !queue_.empty() || stopping_; });
     asleep_ = false;
     work.swap(queue_);
-    has_queued_work_.store(false, std::memory_order_relaxed);
     return !work.empty();
-  }
-
-  void spin() const {
-    const auto end = Clock::now() + std::chrono::microseconds(options_.spin_us);
-    while (!has_queued_work_.load(std::memory_order_relaxed) && Clock::now() < end) {
-      std::this_thread::yield();
-    }
   }
 
   size_t group_size(std::span<const raft::DiskWrite> waiting) const {
@@ -220,7 +210,6 @@ class LogWriter::Impl {
   uint64_t longest_sync_us_ = 0;
 
   std::atomic<bool> waits_for_room_ = false;      // the disk is full
-  std::atomic<bool> has_queued_work_ = false;     // queue_ is not empty; for the spin only
   std::vector<const raft::DiskWrite*> pointers_;  // the writer's own: the group being written
 
   std::thread thread_;

@@ -19,9 +19,6 @@ struct LogWriterOptions {
   // of a batch, and the time until its first DiskWrite is durable. A larger DiskWrite is a group
   // alone.
   size_t group_bytes_max = size_t{16} << 20;
-  // How long the thread polls for more work before it sleeps; 0: not at all. Polling saves the
-  // wake-up (tens of microseconds) on a machine with cores to spare, and wastes a core on others.
-  uint32_t spin_us = 0;
   // Called on the writer's thread with the newest compaction while a write waits for disk space,
   // because that compaction may free the space (RocksLogStore::compact_ahead). May be empty.
   std::function<Result<>(const raft::LogCompaction&)> compact_ahead = {};

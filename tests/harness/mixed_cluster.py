@@ -96,7 +96,7 @@ def make_leader(cluster, node):
 
 def restored_digest(build, archive, index, out):
     """Runs the server as raftkv-cli restore does, because an emulated raftkv-cli can't start another program."""
-    flags = [f"--restore={archive}", f"--restore_before_index={index + 1}", f"--restore_out={out}", "--print_json"]
+    flags = ["--restore", f"from={archive}", f"before_index={index + 1}", f"out={out}", "json=true"]
     done = subprocess.run([server_of(build), *flags], capture_output=True, text=True, timeout=patience(60))
     assert done.returncode == 0, f"{build} can't restore the backup: {done.stdout} {done.stderr}"
     os.remove(out)

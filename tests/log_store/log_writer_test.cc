@@ -298,15 +298,6 @@ TEST_F(Writer, StatsCountGroupsPersistsAndBytes) {
             2);
 }
 
-TEST_F(Writer, ASpinningWriterDoesTheSame) {
-  store_.open();
-  auto writer = make({.spin_us = 200});
-  for (uint64_t sequence = 1; sequence <= 50; ++sequence) {
-    writer->submit(numbered(sequence));
-    EXPECT_THAT(owner_.await(*writer, 1), ElementsAre(sequence));
-  }
-}
-
 TEST(WriterDeathTest, AFailedWriteIsReportedAndNothingFollowsIt) {
   GTEST_FLAG_SET(death_test_style, "threadsafe");
   const auto fail_once = [] {

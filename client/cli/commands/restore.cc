@@ -11,19 +11,22 @@
 #include "client/backup/verify.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/output/json_text.h"
+#include "storage/archive/restore_job.h"
 
 namespace raftkv::client {
 namespace {
 
-constexpr char kNewest[] = "newest";
 constexpr char kSourceHelp[] =
     "a backup location (a directory, s3://bucket/path, or an rclone remote:path), a single archive "
     "in that location, or a node's data directory";
 
 // This process becomes raftkv-server; returns only on failure.
-int exec_server(const Console& console, std::vector<std::string> arguments, bool json) {
+int exec_server(const Console& console, storage::RestoreJob job, const CommonFlags& common) {
+  if (job.from.empty()) job.from = ".";
+  job.shard = static_cast<uint32_t>(common.shard);
+  job.json = common.json;
+  std::vector<std::string> arguments = job.encode();
   arguments.insert(arguments.begin(), server_program());
-  if (json) arguments.emplace_back("--print_json");
   std::vector<char*> argv;
   for (std::string& argument : arguments) argv.push_back(argument.data());
   argv.push_back(nullptr);
@@ -88,10 +91,7 @@ class BackupListCommand : public CliCommand {
   void declare(Flags& flags) override { flags.argument("from", &from_, kSourceHelp); }
   bool takes_shard() const override { return true; }
   int run(const Console& console, const std::vector<Address>&, const CommonFlags& common) override {
-    return exec_server(console,
-                       {"--list_backup=" + (from_.empty() ? "." : from_),
-                        fmt::format("--restore_shard={}", common.shard)},
-                       common.json);
+    return exec_server(console, {.from = from_, .only_lists = true}, common);
   }
 
  private:
@@ -101,51 +101,34 @@ class BackupListCommand : public CliCommand {
 class RestoreCommand : public CliCommand {
  public:
   void declare(Flags& flags) override {
-    flags.argument("from", &from_, kSourceHelp);
-    flags.text("out", &out_,
+    flags.argument("from", &job_.from, kSourceHelp);
+    flags.text("out", &job_.out,
                "the RDB file to write, which must not exist yet; required without --plan. For a "
                "sharded cluster, one file is "
                "written per shard: dump.rdb becomes dump.shard-1.rdb and so on");
-    flags.text("until", &until_,
+    flags.text("until", &job_.until,
                "restore to this point in time, such as '2026-12-26 14:02:11'. The time is "
                "interpreted as local time unless it includes a time zone");
-    flags.number("before_index", &before_index_, 2, INT64_MAX,
+    flags.number("before_index", &job_.before_index, 2, INT64_MAX,
                  "restore to just before the log entry with this index; an alternative to --until");
-    flags.text("slots", &slots_,
+    flags.text("slots", &job_.slots,
                "the slots to restore, such as 0-99,200; requires --shard. Each slot is restored "
                "from the archive that has the most recent data for it");
     flags.text(
-        "cluster_id", &cluster_id_,
+        "cluster_id", &job_.cluster_id,
         "the ID of the cluster to restore, if the location contains backups of several clusters");
-    flags.toggle("plan", &only_plans_,
+    flags.toggle("plan", &job_.only_plans,
                  "only show which archives would restore the whole cluster, and to what time. "
                  "Verifies their checksums, and fails if any slot would be missing");
   }
   bool takes_shard() const override { return true; }
 
   int run(const Console& console, const std::vector<Address>&, const CommonFlags& common) override {
-    std::vector<std::string> arguments = {"--restore=" + (from_.empty() ? "." : from_),
-                                          "--restore_out=" + out_,
-                                          fmt::format("--restore_before_index={}", before_index_),
-                                          fmt::format("--restore_shard={}", common.shard),
-                                          "--restore_slots=" + slots_,
-                                          "--restore_cluster_id=" + cluster_id_};
-    if (only_plans_) arguments.emplace_back("--restore_plan");
-    // An empty --until, as from an unset shell variable, is passed as " ", which the server
-    // refuses.
-    if (until_ != kNewest)
-      arguments.push_back("--restore_until=" + (until_.empty() ? " " : until_));
-    return exec_server(console, std::move(arguments), common.json);
+    return exec_server(console, job_, common);
   }
 
  private:
-  std::string from_;
-  std::string out_;
-  std::string until_ = kNewest;
-  int64_t before_index_ = 0;
-  std::string slots_;
-  std::string cluster_id_;
-  bool only_plans_ = false;
+  storage::RestoreJob job_;
 };
 
 }  // namespace

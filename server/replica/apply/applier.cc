@@ -7,7 +7,6 @@
 #include <variant>
 
 #include "base/check.h"
-#include "server/command/core/pattern_results.h"
 
 namespace raftkv::server {
 
@@ -16,17 +15,6 @@ namespace {
 // The process may have crashed while it applied an entry that was not in this node's log yet. So
 // the replica also records its progress for this many entries after the log's end.
 constexpr raft::Index kProgressEntriesBeyondLog = 1000;
-
-// The command that a log entry names. If this release does not know it, the process exits:
-// otherwise this replica's data would differ from the others'.
-const CommandSpec& logged_command_spec(Args args) {
-  const CommandSpec* spec = CommandTable::instance().resolve(args);
-  if (spec == nullptr || !spec->is_data()) {
-    die("the log contains the command '" + std::string(args[0]) +
-        "', which this release does not support; upgrade this node");
-  }
-  return *spec;
-}
 
 }  // namespace
 
@@ -48,7 +36,7 @@ Applier::Applier(Consensus& consensus, StateMachine& state, DatasetLifecycle& da
       recovered_time_us_(recovered.last_time_us),
       started_us_(consensus.ports().now_monotonic_us()),
       budget_(consensus.options().apply_slice_us),
-      prefetcher_(state.databases()) {}
+      replayer_(state, *this) {}
 
 void Applier::enqueue_committed(std::vector<raft::Entry> committed) {
   std::ranges::move(committed, std::back_inserter(unapplied_));
@@ -110,91 +98,60 @@ bool Applier::predates_process(const raft::Entry& entry) {
 
 void Applier::replay(const raft::Entry& entry) {
   RAFTKV_CHECK(batches_.empty(), "an entry is replayed on top of writes in flight");
-  const std::string_view payload = entry.payload ? std::string_view(*entry.payload) : "";
-  reader_.reset(payload);
-  prefetcher_.begin(payload);
-  state_.set_replay_inputs(
-      {.time_us = entry.time_us, .seed = entry.index});  // unless it has stamps
   // Entries that were committed before this process started send no keyspace events again.
-  const bool notifies = entry.index > dataset_.load_until();
-  const bool publishes = !predates_process(entry);
-  for (CommandPosition position{.index = entry.index}; !reader_.done();) {
-    KeyListener* listener =
-        notifies || observers_.history().active() ? observers_.replay_listener() : nullptr;
-    observers_.delivery().set_muted(!notifies);
-    switch (reader_.next()) {
-      case PayloadReader::Record::kReplayInputs:
-        state_.set_replay_inputs(reader_.replay_inputs());
-        break;
-      case PayloadReader::Record::kExpiry:
-        state_.expire(reader_.expiry_limit(), listener);
-        break;
-      case PayloadReader::Record::kCommand:
-        ++position.ordinal;
-        replay_command(position, listener);
-        break;
-      case PayloadReader::Record::kMessage: {
-        const auto [to_shard, channel, text] = reader_.message();
-        observers_.delivery().set_muted(!publishes);
-        observers_.defer_message({to_shard, std::string(channel), std::string(text)});
-        break;
-      }
-      case PayloadReader::Record::kCutoff:
-        observers_.defer_cutoff(reader_.cutoff());
-        break;
-    }
-    observers_.deliver({}, 0);
-  }
+  notifies_ = entry.index > dataset_.load_until();
+  publishes_ = !predates_process(entry);
+  progress_ = entry.index <= record_progress_until_ ? consensus_.options().progress : nullptr;
+  // Continuing after an unknown command would make this replica's data differ from the others'.
+  if (const Result<> replayed = replayer_.replay_commands(entry); !replayed)
+    die(replayed.error().text + "; upgrade this node");
   observers_.delivery().set_muted(false);
   observers_.key_waits().serve_ready();
 }
 
-void Applier::replay_command(CommandPosition position, KeyListener* listener) {
-  prefetcher_.next();
-  if (poison_vote_.skips(position)) [[unlikely]] {
-    observers_.history().restart_after(position.index);
-    return state_.skip_write();
-  }
-  ApplyProgress* record =
-      position.index <= record_progress_until_ ? consensus_.options().progress : nullptr;
-  if (record != nullptr) [[unlikely]]
-    record->store(position);
-  const CommandSpec& spec = logged_command_spec(reader_.args());
-  if (spec.is_write()) replay_write(spec, listener);
-  if (record != nullptr) [[unlikely]]
-    record->store({});
+KeyListener* Applier::begin_record() {
+  observers_.delivery().set_muted(!notifies_);
+  return notifies_ || observers_.history().active() ? observers_.replay_listener() : nullptr;
 }
 
-void Applier::replay_write(const CommandSpec& spec, KeyListener* listener) {
-  // As in Item::run_write(), a migration's flush does not count.
-  const CommandSpec* flushes =
-      state_.in_import_mode() ? nullptr : find_flush_command(spec, reader_.args());
-  const size_t keys = flushes != nullptr ? state_.databases().size() : 0;
-  resp::ReplyWriter reply(discarded_reply_);
-  PatternResults logged(reader_.pattern_results());
-  state_.run_write(spec, reader_.args(), reader_.database(), logged, reply, {.listener = listener});
-  discarded_reply_.clear();
-  if (flushes == nullptr || state_.databases().size() == keys) return;
-  if (!flush_) flush_ = {.command = flushes};
-  flush_->keys += keys - state_.databases().size();
+void Applier::end_record() {
+  if (progress_ != nullptr) [[unlikely]]
+    progress_->store({});
+  observers_.deliver({}, 0);
+}
+
+bool Applier::begin_command(CommandPosition position) {
+  if (poison_vote_.skips(position)) [[unlikely]] {
+    observers_.history().restart_after(position.index);
+    return false;
+  }
+  if (progress_ != nullptr) [[unlikely]]
+    progress_->store(position);
+  return true;
+}
+
+void Applier::on_flush(const CommandSpec& command, uint64_t keys) {
+  if (!flush_) flush_ = {.command = &command};
+  flush_->keys += keys;
+}
+
+void Applier::on_message(const LoggedMessage& message) {
+  observers_.delivery().set_muted(!publishes_);
+  observers_.defer_message(
+      {message.to_shard, std::string(message.channel), std::string(message.text)});
 }
 
 void Applier::apply_internal(const raft::Entry& entry) {
-  const InternalEntry what =
-      decode_internal_entry(entry.payload ? std::string_view(*entry.payload) : "");
+  const InternalEntry what = replayer_.replay_internal(entry);
   if (const auto* check = std::get_if<DigestCheck>(&what)) {
     digests_.apply(entry.index, *check);
   } else if (const auto* verdict = std::get_if<DigestVerdict>(&what)) {
     digests_.apply(*verdict);
-  } else if (const auto* reset = std::get_if<ClockReset>(&what)) {
-    state_.databases().set_unix_epoch(reset->unix_epoch);
-  } else if (const auto* upgrade = std::get_if<Upgrade>(&what)) {
-    state_.databases().set_cluster_version(std::max(state_.cluster_version(), upgrade->version));
-  } else {
+  } else if (const auto* skip = std::get_if<PoisonDecision>(&what)) {
     // A poison command was skipped. Compacts its entry away, so that a follower that lacks the
     // entry gets a snapshot instead. An early digest check finds any member that has applied the
     // command.
-    dataset_.snapshots().compact_log_through(std::get<PoisonDecision>(what).command.index);
+    dataset_.snapshots().compact_log_through(skip->command.index);
     dataset_.request_snapshot();
     digests_.hurry();
   }

@@ -7,14 +7,13 @@
 #include <optional>
 #include <vector>
 
-#include "server/replica/apply/key_prefetcher.h"
+#include "server/replica/apply/entry_replayer.h"
 #include "server/replica/core/consensus.h"
 #include "server/replica/core/turn_budget.h"
 #include "server/replica/dataset/dataset_lifecycle.h"
 #include "server/replica/dataset/poison_vote.h"
 #include "server/replica/digest/digest_checks.h"
 #include "server/replica/execute/executor.h"
-#include "server/replica/format/payload.h"
 #include "server/replica/memory/defragmenter.h"
 #include "server/replica/observers/key_observers.h"
 #include "server/replica/state/state_machine.h"
@@ -22,7 +21,7 @@
 
 namespace raftkv::server {
 
-class Applier {
+class Applier final : private ReplayObserver {
  public:
   Applier(Consensus& consensus, StateMachine& state, DatasetLifecycle& dataset,
           WriteBatches& batches, KeyObservers& observers, DigestChecks& digests,
@@ -62,9 +61,14 @@ class Applier {
   void apply_next();
   bool predates_process(const raft::Entry& entry);
   void replay(const raft::Entry& entry);
-  void replay_command(CommandPosition position, KeyListener* listener);
-  void replay_write(const CommandSpec& spec, KeyListener* listener);
   void apply_internal(const raft::Entry& entry);
+
+  KeyListener* begin_record() override;
+  void end_record() override;
+  bool begin_command(CommandPosition position) override;
+  void on_flush(const CommandSpec& command, uint64_t keys) override;
+  void on_message(const LoggedMessage& message) override;
+  void on_cutoff(const SubscriberCutoff& cutoff) override { observers_.defer_cutoff(cutoff); }
 
   Consensus& consensus_;
   StateMachine& state_;
@@ -84,10 +88,12 @@ class Applier {
 
   TurnBudget budget_;
   std::deque<raft::Entry> unapplied_;
-  PayloadReader reader_{""};
-  KeyPrefetcher prefetcher_;
-  std::optional<Flush> flush_;  // a FLUSHALL or FLUSHDB in the entry being applied
-  resp::ReplyBuffer discarded_reply_ = resp::ReplyBuffer::unread();
+  EntryReplayer replayer_;
+  // Whether the entry being replayed sends its keyspace events, and its messages, to subscribers.
+  bool notifies_ = false;
+  bool publishes_ = false;
+  ApplyProgress* progress_ = nullptr;  // null unless that entry's commands are recorded
+  std::optional<Flush> flush_;         // a FLUSHALL or FLUSHDB in the entry being applied
 };
 
 }  // namespace raftkv::server

@@ -96,8 +96,8 @@ class Upgrade(unittest.TestCase):
             # This raftkv-cli is of the old release. It archives the log, so a restore has to replay the upgrade.
             refusal = f"supports only versions up to {newest_cluster_version()}; use a newer release"
             self.assertIn(refusal, cluster.run_cli("backup", "--to", f"{home}/archive").stderr)
-            restore = (f"--restore={home}/archive", f"--restore_out={home}/out.rdb", "--print_json")
-            self.assertIn("a newer release is required to replay the log", json.loads(run(OLD_SERVER, *restore).stdout)["error"])
+            restore = ("--restore", f"from={home}/archive", f"out={home}/out.rdb", "json=true")
+            self.assertIn("a newer release is required to replay the log", json.loads(run(SERVER, *restore).stdout)["error"])
             self.assertEqual(json.loads(run(NEXT_SERVER, *restore).stdout)["keys"], 1)
 
     def test_a_node_that_is_too_old_does_not_become_a_voter(self):
@@ -136,14 +136,14 @@ class BuildsBeforeTheFirstRelease(unittest.TestCase):
             until(lambda: not node.alive(), 30, "the node ends")
             self.assertRegex(node.log_tail(), "pre-release build.*raftkv-cli export.*--import_rdb")
             out = os.path.join(cluster.home, "out.rdb")
-            self.assert_refused(run(SERVER, f"--restore={node.data_dir}", f"--restore_out={out}"), "raftkv-cli export")
+            self.assert_refused(run(SERVER, "--restore", f"from={node.data_dir}", f"out={out}"), "raftkv-cli export")
             self.assert_refused(run(*node.arguments(), "--force_new_cluster"), "raftkv-cli export")
 
     def test_an_archive_is_refused_with_the_way_out(self):
         home = self.enterContext(tempfile.TemporaryDirectory())
         archive = shutil.copytree(os.path.join(self.FIXTURES, "archive"), os.path.join(home, "archive"))
-        self.assert_refused(run(SERVER, f"--restore={archive}", f"--restore_out={home}/out.rdb"), "raftkv-cli restore")
-        self.assert_refused(run(SERVER, f"--list_backup={archive}"), "raftkv-cli restore")
+        self.assert_refused(run(SERVER, "--restore", f"from={archive}", f"out={home}/out.rdb"), "raftkv-cli restore")
+        self.assert_refused(run(SERVER, "--restore", f"from={archive}", "list=true"), "raftkv-cli restore")
 
     def test_a_snapshot_is_imported_with_its_users_and_settings(self):
         (snapshot,) = glob.glob(os.path.join(self.FIXTURES, "archive", "*.rdb"))

@@ -54,8 +54,12 @@ class Refusals(unittest.TestCase):
         return lines[0]
 
     def test_an_empty_path_starts_no_node(self):
-        for flag in ("--config", "--list_backup", "--restore"):
-            self.refused([flag + "="], flag + " requires a path")
+        self.refused(["--config="], "--config requires a path")
+
+    def test_a_restore_for_another_release_of_the_cli_starts_no_node(self):
+        self.refused(["--restore=/backups"], "restore")
+        for argument in "from", "shard=x", "json=1", "speed=9":
+            self.refused(["--restore", argument], argument, "use the raftkv-cli of this release")
 
     def single(self, **changes):
         """Flags for a one-node cluster with free ports and a new data folder. None as a value removes a flag."""

@@ -19,7 +19,7 @@ from tests.harness.sidecar import Sidecar
 
 FREEZE = os.environ.get("RAFTKV_FREEZE") == "1"
 FLAG = re.compile(r"^  (--[\w-]+)", re.MULTILINE)
-INTERNAL_FLAGS = ("--restore", "--list_backup", "--print_")
+INTERNAL_FLAGS = "--print_"
 
 
 def printed(*command):
