@@ -19,6 +19,9 @@ class RateLimiter {
   // 0: no limit.
   explicit RateLimiter(uint64_t bytes_per_s) : rate_(bytes_per_s) {}
 
+  uint64_t rate() const { return rate_; }
+  void set_rate(uint64_t bytes_per_s) { rate_ = bytes_per_s; }
+
   // How long to wait before the next piece, 0 if it may be sent now.
   uint64_t delay_ns(uint64_t now_ns) const {
     return rate_ == 0 || next_allowed_ns_ <= now_ns ? 0 : next_allowed_ns_ - now_ns;

@@ -1,14 +1,16 @@
 // Is preloaded into a server under test. The wall clock of the server is then wrong by a value from
 // a file, and its monotonic clock is right, as on a machine whose time is being set. The file
 // (named by CHAOS_CLOCK_FILE) has eight bytes: a signed number of microseconds. It is mapped, so a
-// change takes effect at once.
+// change takes effect at once. As in the kernel, it also prolongs waits for a wall-clock time.
 #include <dlfcn.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <sys/mman.h>
 #include <sys/time.h>
 #include <unistd.h>
 
 #include <atomic>
+#include <cerrno>
 #include <cstdint>
 #include <cstdio>
 #include <cstdlib>
@@ -73,6 +75,22 @@ time_t time(time_t* out) noexcept {
   clock_gettime(CLOCK_REALTIME, &now);
   if (out != nullptr) *out = now.tv_sec;
   return now.tv_sec;
+}
+
+int pthread_cond_timedwait(pthread_cond_t* condition, pthread_mutex_t* mutex,
+                           const timespec* until) {
+  static const auto real = reinterpret_cast<decltype(&pthread_cond_timedwait)>(
+      dlsym(RTLD_NEXT, "pthread_cond_timedwait"));
+  // The condition's clock cannot be queried, but no machine has been up for thirty years.
+  constexpr time_t kWallClockSecondsMin = 1'000'000'000;
+  if (until->tv_sec < kWallClockSecondsMin) return real(condition, mutex, until);
+  while (true) {
+    const int64_t offset = offset_us();
+    const int64_t us = until->tv_sec * kMicro + until->tv_nsec / 1000 - offset;
+    const timespec unshifted{.tv_sec = us / kMicro, .tv_nsec = us % kMicro * 1000};
+    const int result = real(condition, mutex, &unshifted);
+    if (result != ETIMEDOUT || offset_us() >= offset) return result;
+  }
 }
 
 }  // extern "C"

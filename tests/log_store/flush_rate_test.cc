@@ -2,6 +2,10 @@
 
 #include <gtest/gtest.h>
 
+#include <chrono>
+
+#include "storage/log/rocksdb/flush_pacer.h"
+
 namespace raftkv::storage {
 namespace {
 
@@ -19,6 +23,16 @@ TEST(FlushRate, StaysAboveTheRateOfTheLogAndFallsBackSlowly) {
   EXPECT_GT(write(500 * kMiB, 200), 900 * kMiB);
   EXPECT_GT(write(0, 300), 500 * kMiB) << "a stall must not lower the limit below the log's rate";
   EXPECT_EQ(write(kMiB, 4000), FlushRate::kBytesPerSecondMin);
+}
+
+TEST(FlushPacer, HoldsWritesToTheCurrentLimit) {
+  constexpr int64_t kMiB = 1 << 20;
+  const auto pacer = make_flush_pacer(1024 * kMiB);
+  pacer->SetBytesPerSecond(100 * kMiB);
+  const auto began = std::chrono::steady_clock::now();
+  for (int i = 0; i < 10; ++i) pacer->Request(kMiB, rocksdb::Env::IO_HIGH, nullptr);
+  // Up to 20 ms of unused bandwidth are available at once.
+  EXPECT_GE(std::chrono::steady_clock::now() - began, std::chrono::milliseconds(79));
 }
 
 }  // namespace

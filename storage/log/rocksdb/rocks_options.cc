@@ -3,7 +3,6 @@
 #include <glog/logging.h>
 #include <rocksdb/cache.h>
 #include <rocksdb/env.h>
-#include <rocksdb/rate_limiter.h>
 #include <rocksdb/slice_transform.h>
 #include <rocksdb/table.h>
 
@@ -12,6 +11,7 @@
 #include <cstdio>
 #include <memory>
 
+#include "storage/log/rocksdb/flush_pacer.h"
 #include "storage/log/rocksdb/flush_rate.h"
 #include "storage/log/rocksdb/table_guard.h"
 
@@ -19,9 +19,6 @@ namespace raftkv::storage {
 namespace {
 
 constexpr size_t kMiB = size_t{1} << 20;
-// The rate limiter refills often, to avoid bursts.
-constexpr int64_t kRefillUs = 10'000;
-constexpr int32_t kRateLimiterFairness = 10;  // RocksDB's default, between priorities
 
 rocksdb::BlockBasedTableOptions table_options() {
   rocksdb::BlockBasedTableOptions table;
@@ -92,9 +89,7 @@ rocksdb::DBOptions log_db_options(rocksdb::Env* env) {
   // Flushed files go to the disk in small steps. Otherwise a log sync waits for one large
   // write-back.
   options.bytes_per_sync = kMiB;
-  options.rate_limiter.reset(
-      rocksdb::NewGenericRateLimiter(FlushRate::kBytesPerSecondMin, kRefillUs, kRateLimiterFairness,
-                                     rocksdb::RateLimiter::Mode::kWritesOnly));
+  options.rate_limiter = make_flush_pacer(FlushRate::kBytesPerSecondMin);
   options.use_fsync = false;
   options.allow_mmap_reads = false;
   options.allow_mmap_writes = false;

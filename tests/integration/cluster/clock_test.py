@@ -9,7 +9,8 @@ import pytest
 
 from tests.chaos.chaos_cluster import preloading
 from tests.harness.archiver import offline
-from tests.harness.cluster import ONE_LEADER, SANITIZED, Cluster, Node, until
+from tests.harness.cluster import HOST, ONE_LEADER, SANITIZED, Cluster, Node, patience, until
+from tests.harness.wire import Connection
 
 DAY_S = 86400
 
@@ -53,6 +54,13 @@ class WrongClocks(unittest.TestCase):
             third.start()
             self.assertEqual(cluster.call("GET", "session"), b"v")
             self.assert_time_is_right(cluster)
+
+    def test_steps_back_during_flushes_do_not_stall_the_log(self):
+        with cluster_with_clocks(0) as cluster, Connection((HOST, cluster.wait_leader().port), patience(20)) as client:
+            megabyte = [("SET", "key", os.urandom(1 << 16))] * 16
+            for hours in range(300):
+                cluster.nodes[0].set_clock(-3600 * hours)
+                self.assertEqual(client.pipeline(megabyte), ["OK"] * 16)
 
     def test_a_step_forward_is_followed_and_a_restart_then_expires_nothing(self):
         with cluster_with_clocks(-DAY_S, -DAY_S, -DAY_S) as cluster:
