@@ -265,10 +265,14 @@ uint64_t Table::scan(uint64_t cursor, size_t count,
   // Increments the cursor in reverse bit order, as Redis's dictScan() does.
   const auto advance = [mask](uint64_t at) { return reverse_bits(reverse_bits(at | ~mask) + 1); };
   size_t visited = 0;
+  bool prefetched = false;
   do {
     MemoryCeiling::time_check_point();
     const uint64_t next = advance(cursor);
-    prefetch_ahead(reverse_bits(next), reverse_bits(advance(next)));
+    if (!prefetched) prefetch_entries(reverse_bits(cursor));
+    // A short scan, such as a sample for eviction, will probably not reach the next bucket.
+    prefetched = count > visited + Bucket::kSlots;
+    if (prefetched) prefetch_ahead(reverse_bits(next), reverse_bits(advance(next)));
     visit_buckets(reverse_bits(cursor), [&](const Bucket& b) {
       Bucket::visit_chain(b, [&](Entry* entry, uint8_t) {
         visit(*entry);

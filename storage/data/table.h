@@ -145,7 +145,10 @@ class Table {
   // entries of the next bucket and the bucket after it are fetched.
   void prefetch_ahead(uint64_t next, uint64_t after_next) const {
     visit_buckets(after_next, [](const Bucket& b) { prefetch(&b); });
-    visit_buckets(next, [](const Bucket& b) {
+    prefetch_entries(next);
+  }
+  void prefetch_entries(uint64_t position) const {
+    visit_buckets(position, [](const Bucket& b) {
       Bucket::visit_chain(b, [](Entry* entry, uint8_t) {
         prefetch(entry);
         prefetch(reinterpret_cast<const char*>(entry) + sizeof(Bucket));
