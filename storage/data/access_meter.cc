@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <limits>
+#include <span>
 
 #include "storage/data/entry.h"
 
@@ -16,9 +17,6 @@ constexpr uint32_t kUnknown = 0;
 constexpr unsigned kLfuCountBits = 8;
 constexpr uint32_t kLfuCountMax = (1u << kLfuCountBits) - 1;
 constexpr uint32_t kMinuteMask = 0xffff;
-// The count of a new key. It is not 0, or a new key would be evicted before anybody could access it
-// again.
-constexpr uint32_t kLfuInitialCount = 5;
 // The last access may seem to be in the future, if the clock was ahead at that time.
 constexpr uint32_t kClockSkewSecondsMax = 3600;
 
@@ -34,8 +32,17 @@ uint32_t elapsed_with_wraparound(uint32_t then, uint32_t now, uint32_t mask, uin
 
 }  // namespace
 
-uint32_t AccessMeter::bits_for_new_key(TimeMs now) const {
-  return rules_.frequency ? bits_for_frequency(kLfuInitialCount, now) : seconds(now);
+uint32_t AccessMeter::bits_for_new_key(uint64_t key_id, TimeMs now) {
+  if (!rules_.frequency) return seconds(now);
+  count_once(key_id);
+  return bits_for_frequency(kInitialFrequency, now);
+}
+
+bool AccessMeter::count_once(uint64_t key_id) {
+  const auto counted = std::span(counted_).first(std::min(counted_keys_, counted_.size()));
+  if (std::ranges::find(counted, key_id) != counted.end()) return false;
+  counted_[counted_keys_++ % counted_.size()] = key_id;
+  return true;
 }
 
 uint32_t AccessMeter::bits_for_frequency(uint32_t frequency, TimeMs now) const {
@@ -48,12 +55,12 @@ uint32_t AccessMeter::bits_for_idle_time(int64_t idle_seconds, TimeMs now) const
 }
 
 int64_t AccessMeter::idle_seconds(uint32_t access, TimeMs now) const {
-  const uint32_t used = access == kUnknown ? seconds(start_ms_) : access;
+  const uint32_t used = access == kUnknown ? seconds(start_or(now)) : access;
   return elapsed_with_wraparound(used, seconds(now), kMask, kClockSkewSecondsMax);
 }
 
 uint32_t AccessMeter::frequency(uint32_t access, TimeMs now) const {
-  if (access == kUnknown) access = bits_for_frequency(kLfuInitialCount, start_ms_);
+  if (access == kUnknown) access = bits_for_frequency(kInitialFrequency, start_or(now));
   const uint32_t count = access & kLfuCountMax;
   if (rules_.decay_minutes == 0) return count;
   const uint32_t since = elapsed_with_wraparound(access >> kLfuCountBits, minutes(now), kMinuteMask,
@@ -64,7 +71,7 @@ uint32_t AccessMeter::frequency(uint32_t access, TimeMs now) const {
 // Returns the LFU bits after one more access. The higher the counter, the less likely it grows.
 uint32_t AccessMeter::increment_lfu_count(uint32_t access, TimeMs now) {
   const uint32_t count = frequency(access, now);
-  const double above = count > kLfuInitialCount ? count - kLfuInitialCount : 0;
+  const double above = count > kInitialFrequency ? count - kInitialFrequency : 0;
   random_ = random_ * 6364136223846793005 + 1442695040888963407;
   const double drawn = static_cast<double>(random_ >> 32) / std::numeric_limits<uint32_t>::max();
   const bool grows = drawn < 1 / (above * rules_.log_factor + 1);

@@ -3,6 +3,8 @@
 // node counts the commands that it runs itself, and digests and snapshots leave them out.
 #pragma once
 
+#include <array>
+#include <cstddef>
 #include <cstdint>
 #include <utility>
 
@@ -25,18 +27,25 @@ struct AccessMeterRules {
 
 class AccessMeter {
  public:
+  // The LFU counter of a new key. It is not 0, or the key would be evicted before anybody could
+  // access it again.
+  static constexpr uint32_t kInitialFrequency = 5;
+
   void set_rules(const AccessMeterRules& rules) { rules_ = rules; }
   const AccessMeterRules& rules() const { return rules_; }
-  // Keys that were loaded from a snapshot count as last accessed at this time.
+  // Keys that were loaded from a snapshot count as last accessed at this time. 0: the log's clock
+  // has not started yet, as after an import, so these keys have not been idle.
   void set_start(TimeMs now) { start_ms_ = now; }
 
+  // A command counts once for each key, however often its handler looks up or changes that key.
+  void begin_command() { counted_keys_ = 0; }
   // Return the LRU/LFU bits for a key that is created, or accessed, at `now`. `access`: the key's
-  // current bits.
-  uint32_t bits_for_new_key(TimeMs now) const;
-  uint32_t bits_after_access(uint32_t access, TimeMs now) {
+  // current bits. `key_id` tells the keys of one command apart.
+  uint32_t bits_for_new_key(uint64_t key_id, TimeMs now);
+  uint32_t bits_after_access(uint32_t access, uint64_t key_id, TimeMs now) {
     if (!rules_.frequency) [[likely]]
       return seconds(now);
-    return increment_lfu_count(access, now);
+    return count_once(key_id) ? increment_lfu_count(access, now) : access;
   }
 
   // Returns the seconds since the last access, given a key's LRU bits (OBJECT IDLETIME).
@@ -55,10 +64,17 @@ class AccessMeter {
   static uint32_t seconds(TimeMs now) {
     return static_cast<uint32_t>(static_cast<uint64_t>(now) / 1000) & kMask;
   }
+  TimeMs start_or(TimeMs now) const { return start_ms_ != 0 ? start_ms_ : now; }
+  // False if the command has counted this key already.
+  bool count_once(uint64_t key_id);
   uint32_t increment_lfu_count(uint32_t access, TimeMs now);
 
   AccessMeterRules rules_;
   TimeMs start_ms_ = 0;
+  // The keys that the command has counted last. A key is counted again only if the command returns
+  // to it after this many others, which an approximate counter tolerates.
+  std::array<uint64_t, 8> counted_{};
+  size_t counted_keys_ = 0;
   uint64_t random_ = 1;  // need not agree between nodes: the leader alone chooses what to evict
 };
 
@@ -69,19 +85,23 @@ void set_access(const Entry& entry, uint32_t access);
 struct AccessContext {
   AccessMeter* meter = nullptr;
   TimeMs now = 0;
-  bool lookups = false;  // whether lookups count, and not only creations and changes
+  // Whether these count as an access. A new key always starts as recently used.
+  bool lookups = false;
+  bool changes = false;
 };
 
-// While this object lives, each key that its thread creates, changes or looks up counts as
-// accessed. One such scope surrounds the handler of a command, so that the handler need not pass
-// meter and time to each call. Outside of a scope no access counts.
+// While this object lives, each key that its thread looks up or changes counts as accessed. One
+// such scope surrounds the handler of a command, so that the handler need not pass meter and time
+// to each call. Outside of a scope no access counts.
 class AccessScope {
  public:
-  AccessScope(AccessMeter& meter, TimeMs now, bool lookups)
-      : before_(std::exchange(current_, {&meter, now, lookups && meter.rules().lookups})) {}
-  // Inside of another scope: changes only whether lookups count.
-  explicit AccessScope(bool lookups) : before_(current_) {
-    current_.lookups = lookups && current_.meter != nullptr && current_.meter->rules().lookups;
+  // `touches`: false if the command leaves the LRU/LFU data alone. LRM still sees its changes.
+  AccessScope(AccessMeter& meter, TimeMs now, bool touches)
+      : before_(std::exchange(current_, {.meter = &meter,
+                                         .now = now,
+                                         .lookups = touches && meter.rules().lookups,
+                                         .changes = touches || !meter.rules().lookups})) {
+    meter.begin_command();
   }
   ~AccessScope() { current_ = before_; }
   AccessScope(const AccessScope&) = delete;

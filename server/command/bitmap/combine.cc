@@ -11,6 +11,7 @@
 #include "server/command/args/args.h"
 #include "server/command/bitmap/handlers.h"
 #include "server/command/bitmap/wide_vectors.h"
+#include "storage/data/access_meter.h"
 
 namespace raftkv::server::bitmap {
 namespace {
@@ -174,6 +175,19 @@ void store_result(data::Keyspace& keyspace, std::string_view key, Operation oper
   }
 }
 
+// As with SET, the key keeps its LRU/LFU data. Under LRM, which counts only changes, it is new.
+void replace_by_result(DataContext& context, std::string_view key, Operation operation,
+                       const Sources& sources) {
+  data::Clock clock = context.clock;
+  const data::Entry* old = context.keyspace.find(key, clock);
+  const data::AccessMeter* meter = data::AccessScope::current().meter;
+  const bool keeps_access = old != nullptr && meter != nullptr && meter->rules().lookups;
+  const uint32_t access = keeps_access ? data::access_of(*old) : 0;
+  context.keyspace.erase(key);
+  store_result(context.keyspace, key, operation, sources);
+  if (keeps_access) data::set_access(*context.keyspace.find_stored(key), access);
+}
+
 }  // namespace
 
 void bitop(DataContext& context) {
@@ -194,8 +208,7 @@ void bitop(DataContext& context) {
     erase_live(context, args[2]);
   } else {
     notify_value_set(context, EventClass::kString, "set", args[2]);
-    context.keyspace.erase(args[2]);
-    store_result(context.keyspace, args[2], operation, *sources);
+    replace_by_result(context, args[2], operation, *sources);
   }
   context.reply.integer(static_cast<int64_t>(sources->longest));
 }

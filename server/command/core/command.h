@@ -194,6 +194,11 @@ enum CommandFlag : CommandFlags {
   kKeepsClientCaching = CommandFlags{1} << 37,
   // Ours, not shown: the session handler records its own duration (DEBUG SLEEP).
   kTimesItself = CommandFlags{1} << 38,
+  // Ours, not shown. A command counts as one use (LRU, LFU) of each key that it looks up or
+  // changes, unless its client has sent CLIENT NO-TOUCH. These commands never count, or count
+  // regardless.
+  kNeverTouches = CommandFlags{1} << 39,
+  kAlwaysTouches = CommandFlags{1} << 40,
   // In the ACL category @admin, but without the flag kAdmin (ROLE).
   kAdminCategory = CommandFlags{1} << 48,
   // In @fast, for the command of a module (modules.h). Otherwise that is in neither @fast nor

@@ -39,18 +39,19 @@ RestoreOptions read_restore_options(ArgReader& in) {
   return options;
 }
 
-// Applies IDLETIME or FREQ, whichever the current eviction policy uses.
+// Applies IDLETIME or FREQ, whichever the current eviction policy uses. Without it, the key starts
+// like a new one, even if it has replaced another.
 void apply_idletime_or_freq(DataContext& context, std::string_view key,
                             const RestoreOptions& options) {
   const data::AccessMeter* meter = data::AccessScope::current().meter;
   if (meter == nullptr) return;
-  const bool counts = meter->rules().frequency;
-  const std::optional<int64_t>& given = counts ? options.frequency : options.idle_seconds;
   const data::TimeMs now = context.clock.now;
-  const data::Entry* entry = given ? context.keyspace.find(key, context.clock) : nullptr;
-  if (entry == nullptr) return;
-  data::set_access(*entry, counts ? meter->bits_for_frequency(static_cast<uint32_t>(*given), now)
-                                  : meter->bits_for_idle_time(*given, now));
+  const auto frequency =
+      static_cast<uint32_t>(options.frequency.value_or(data::AccessMeter::kInitialFrequency));
+  data::set_access(*context.keyspace.find_stored(key),
+                   meter->rules().frequency
+                       ? meter->bits_for_frequency(frequency, now)
+                       : meter->bits_for_idle_time(options.idle_seconds.value_or(0), now));
 }
 
 std::string payload_error_text(const DataContext& context, const PayloadError& error) {

@@ -4,7 +4,6 @@
 
 #include "server/command/args/args.h"
 #include "server/command/generic/handlers.h"
-#include "storage/data/access_meter.h"
 
 namespace raftkv::server::generic {
 namespace {
@@ -93,7 +92,6 @@ int64_t rounded_seconds(TimeMs time) {
 
 // Replies with the key's expiry; -2 without the key, -1 without a TTL.
 void reply_expiry(DataContext& context, ExpiryUnit unit, TimeOrigin since) {
-  const data::AccessScope only_asks(/*lookups=*/false);
   const data::Entry* entry = lookup_read(context, context.args[1]);
   if (!entry) return context.reply.integer(-2);
   const TimeMs expire_at = data::expiry_of(*entry);

@@ -7,8 +7,7 @@ namespace raftkv::server::generic {
 
 // keys.cc
 void del(DataContext& context);
-void exists(DataContext& context);
-void touch(DataContext& context);
+void exists(DataContext& context);  // and TOUCH
 void type(DataContext& context);
 void rename(DataContext& context);
 void renamenx(DataContext& context);

@@ -26,18 +26,8 @@ void rename_with(DataContext& context, bool only_if_absent) {
   }
 }
 
-void reply_existing_key_count(DataContext& context) {
-  int64_t found = 0;
-  context.keyspace.prefetch(context.args.subspan(1));
-  for (const std::string_view key : context.args.subspan(1)) {
-    found += lookup_read(context, key) ? 1 : 0;
-  }
-  context.reply.integer(found);
-}
-
 // Returns the entry of the key that OBJECT names. If there is none, replies nil and returns null.
 const data::Entry* object_or_reply(DataContext& context) {
-  const data::AccessScope only_asks(/*lookups=*/false);
   const data::Entry* entry = lookup_quietly(context, context.args[2]);
   if (!entry) context.reply.null();
   return entry;
@@ -55,18 +45,15 @@ void del(DataContext& context) {
 }
 
 void exists(DataContext& context) {
-  const data::AccessScope only_asks(/*lookups=*/false);
-  reply_existing_key_count(context);
-}
-
-// TOUCH updates the LRU/LFU data of the keys even after CLIENT NO-TOUCH.
-void touch(DataContext& context) {
-  const data::AccessScope uses(/*lookups=*/true);
-  reply_existing_key_count(context);
+  int64_t found = 0;
+  context.keyspace.prefetch(context.args.subspan(1));
+  for (const std::string_view key : context.args.subspan(1)) {
+    found += lookup_read(context, key) ? 1 : 0;
+  }
+  context.reply.integer(found);
 }
 
 void type(DataContext& context) {
-  const data::AccessScope only_asks(/*lookups=*/false);
   const data::Entry* entry = lookup_read(context, context.args[1]);
   context.reply.simple(entry ? data::type_name(data::type_of(*entry)) : "none");
 }

@@ -151,7 +151,7 @@ std::span<const CommandSpec> memory_subcommands() {
   static const CommandSpec kSubcommands[] = {
       {.name = "usage",
        .arity = -3,
-       .flags = kReadonly,
+       .flags = kReadonly | kNeverTouches,
        .keys = key_at(2, kKeyRo),
        .data = usage,
        .group = "server",

@@ -15,6 +15,11 @@ namespace {
 
 static_assert(std::endian::native == std::endian::little, "numbers in the log are little-endian");
 
+bool touches_keys(const CommandSpec& spec, const ClientState* client) {
+  if ((spec.flags & kNeverTouches) != 0) return false;
+  return client == nullptr || !client->no_touch || (spec.flags & kAlwaysTouches) != 0;
+}
+
 RunResult to_run_result(bool done, const DataContext& context) {
   if (!done) return context.needs_upgrade ? RunResult::kNeedsUpgrade : RunResult::kStopped;
   return context.clock.unsettled ? RunResult::kUnsettled : RunResult::kDone;
@@ -215,6 +220,7 @@ bool StateMachine::run(const CommandSpec& spec, DataContext& context, const Call
   const size_t before = out.size();
   const uint64_t started = precise_clock_ns_ ? precise_clock_ns_() : 0;
   const RunningCommand running(spec.name);
+  const data::AccessScope uses(access_meter_, context.clock.now, touches_keys(spec, caller.client));
   context.listener = caller.listener;
   bool done = true;
   if (!context.require_version(spec.cluster_version)) [[unlikely]] {
@@ -268,8 +274,6 @@ RunResult StateMachine::run_write(const CommandSpec& spec, Args args, uint32_t d
   }
   context.random_state =
       DataContext::random_state_at(replay_inputs_.seed, replay_inputs_.writes + 1);
-  // For a write, only the keys that it changes count as accessed.
-  const data::AccessScope uses(access_meter_, now, false);
   data::UndoLog& undo = databases_.undo();
   const data::UndoLog::Position before = undo.position();
   bool done = true;
@@ -295,8 +299,6 @@ RunResult StateMachine::run_read(const CommandSpec& spec, Args args, uint32_t da
   context.random_state = DataContext::random_state_at(read_seed_, ++reads_);
   context.visible_slots = shard_.visible_slots();
   context.owned_slots = shard_.owned_slots();
-  const bool touches = caller.client == nullptr || !caller.client->no_touch;
-  const data::AccessScope uses(access_meter_, clock.now, touches);
   return to_run_result(run(spec, context, caller), context);
 }
 

@@ -45,11 +45,12 @@ void Keyspace::set_hash_seed(uint64_t hash_seed) {
 const Entry* Keyspace::find(std::string_view key, Clock& clock) const {
   MemoryCeiling::time_check_point();
   const Table& table = impl_->live->table;
-  const Entry* entry = table.find(key, impl_->look_up(key));
+  const uint64_t hash = impl_->look_up(key);
+  const Entry* entry = table.find(key, hash);
   if (entry == nullptr) return nullptr;
   const TimeMs expiry = entry->expiry();
   if (!is_due(expiry, clock.due_until())) {
-    if (AccessScope::current().lookups) Impl::mark_used(*entry);
+    if (AccessScope::current().lookups) impl_->mark_used(*entry, hash);
     return entry;
   }
   if (!is_due(expiry, clock.settled)) clock.unsettled = true;
@@ -138,7 +139,7 @@ size_t Keyspace::write_range(std::string_view key, size_t offset, std::string_vi
     const MemoryCeiling::UninterruptibleScope uninterruptible(key.size() + end);
     Entry* fresh = Entry::create(key, Entry::room_for_string(key.size(), end), false);
     fresh->write_range(offset, bytes);
-    Impl::mark_new(*fresh);
+    impl_->mark_new(*fresh, hash);
     impl_->add(fresh, hash);
     return end;
   }
@@ -188,12 +189,12 @@ Keyspace::EditScope::EditScope(Keyspace& keyspace, std::string_view key, Type ty
   if (created_) {
     entry_ = Entry::create(key, Entry::room_for_container(key.size(), type, {}), false);
     entry_->set_container(type, {});
-    Impl::mark_new(*entry_);
+    impl_.mark_new(*entry_, hash_);
     impl_.link(entry_, hash_);
   } else {
     entry_ = *slot;
     RAFTKV_CHECK(entry_->type() == type, "a value was accessed as the wrong type");
-    impl_.before_partial_change(*entry_, hash_);
+    impl_.notify_scans_of_change(*entry_, hash_);
     if (impl_.records()) journal_.emplace(trees_);
   }
   impl_.change(entry_, [&](Entry& entry) { entry.swap_trees(trees_); });
@@ -203,7 +204,7 @@ Keyspace::EditScope::EditScope(Keyspace& keyspace, std::string_view key, Type ty
 // container may then be inconsistent until the rollback.
 Keyspace::EditScope::~EditScope() {
   const MemoryCeiling::UninterruptibleScope uninterruptible;
-  if (journal_) impl_.record_edit(*entry_, hash_, *journal_);
+  if (!journal_ || impl_.record_edit(*entry_, hash_, *journal_)) impl_.mark_changed(*entry_, hash_);
   journal_.reset();
   const Type type = entry_->type();
   const bool gone = trees_.front().size() == 0 && !traits_of(type).may_be_empty;
@@ -270,12 +271,12 @@ void Keyspace::rename(std::string_view from, Keyspace& into, std::string_view to
   if (impl_->must_record(from, hash)) {
     impl_->record_entry(Entry::clone(*old), hash, old->own_memory());
   }
-  Impl::mark_used(*old);
   const uint64_t to_hash = into.impl_->look_up(to);
   into.impl_->erase(to, to_hash);
-  into.impl_->add(Entry::create_from(*old, to, old->room_needed_with_key_length(to.size()),
-                                     old->expiry() != kNoExpiry),
-                  to_hash);
+  Entry* renamed = Entry::create_from(*old, to, old->room_needed_with_key_length(to.size()),
+                                      old->expiry() != kNoExpiry);
+  into.impl_->mark_new(*renamed, to_hash);  // as in Redis, the LFU counter starts again
+  into.impl_->add(renamed, to_hash);
   Entry::destroy(old);
 }
 
@@ -284,8 +285,8 @@ void Keyspace::copy(std::string_view from, Keyspace& into, std::string_view to) 
   if (from == to && &into == this) return;
   const MemoryCeiling::UninterruptibleScope uninterruptible(to.size());
   Entry* copied = Entry::create_copy(*old, to);
-  Impl::mark_new(*copied);
   const uint64_t to_hash = into.impl_->look_up(to);
+  into.impl_->mark_new(*copied, to_hash);
   into.impl_->erase(to, to_hash);
   into.impl_->add(copied, to_hash);
 }

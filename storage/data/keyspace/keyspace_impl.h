@@ -73,14 +73,20 @@ class Keyspace::Impl {
     return *live;
   }
 
-  static void mark_used(const Entry& entry) {
+  // --- LRU/LFU data (access_meter.h)
+  // Keys with the same name in different databases have the same hash.
+  uint64_t key_id(uint64_t hash) const { return hash ^ reinterpret_cast<uintptr_t>(this); }
+  void mark_used(const Entry& entry, uint64_t hash) const {
+    const AccessContext& scope = AccessScope::current();
+    entry.set_access(scope.meter->bits_after_access(entry.access(), key_id(hash), scope.now));
+  }
+  void mark_changed(const Entry& entry, uint64_t hash) const {
+    if (AccessScope::current().changes) mark_used(entry, hash);
+  }
+  void mark_new(const Entry& entry, uint64_t hash) const {
     const AccessContext& scope = AccessScope::current();
     if (scope.meter != nullptr)
-      entry.set_access(scope.meter->bits_after_access(entry.access(), scope.now));
-  }
-  static void mark_new(const Entry& entry) {
-    const AccessContext& scope = AccessScope::current();
-    if (scope.meter != nullptr) entry.set_access(scope.meter->bits_for_new_key(scope.now));
+      entry.set_access(scope.meter->bits_for_new_key(key_id(hash), scope.now));
   }
 
   // --- changes. All go through these functions: table, index and byte count agree.
@@ -136,7 +142,7 @@ class Keyspace::Impl {
   // before_partial_change() before an entry is changed in place or replaced.
   void before_change(Entry& entry, uint64_t hash) {
     preserve(entry, hash);
-    mark_used(entry);
+    mark_changed(entry, hash);
   }
   // Gives the entry's present value to the undo log, and to the scans that have yet to reach it.
   void preserve(Entry& entry, uint64_t hash) {
@@ -146,7 +152,7 @@ class Keyspace::Impl {
   // Like before_change(), but the caller writes the undo record, for only the part that changes.
   void before_partial_change(Entry& entry, uint64_t hash) {
     notify_scans_of_change(entry, hash);
-    mark_used(entry);
+    mark_changed(entry, hash);
   }
   // Replaces the entry in `slot` by `fresh`, which has the same key. The old entry used
   // `old_memory` bytes before `fresh` perhaps took over its value.
@@ -217,17 +223,17 @@ class Keyspace::Impl {
         set_value(entry);
       });
       change_expiry(*slot, hash, expiry);
-      return mark_used(**slot);
+      return mark_changed(**slot, hash);
     }
     Entry* fresh = Entry::create(key, room, with_expiry);
     set_value(*fresh);
     fresh->set_expiry(expiry);
     if (slot == nullptr) {
-      mark_new(*fresh);
+      mark_new(*fresh, hash);
       add(fresh, hash);
     } else {
       replace(slot, hash, fresh, (*slot)->memory());
-      mark_used(*fresh);
+      mark_changed(*fresh, hash);
     }
   }
 
@@ -243,7 +249,7 @@ class Keyspace::Impl {
       discard(fresh);
       return false;
     }
-    mark_new(*fresh);
+    mark_new(*fresh, hash);
     link(fresh, hash);  // before it has an expiry, which link() would index
     fresh->set_expiry(expiry);
     live->expiry.add_deferred(expiry, fresh, hash);
@@ -343,7 +349,8 @@ class Keyspace::Impl {
   // Saves the bytes that write_range() will overwrite. Only for an in-place write to a
   // StringBuffer.
   void record_range(const Entry& entry, uint64_t hash, size_t offset, size_t size);
-  void record_edit(const Entry& entry, uint64_t hash, Journal& journal);
+  // False if the edit has changed nothing.
+  bool record_edit(const Entry& entry, uint64_t hash, Journal& journal);
   void record_contents(std::unique_ptr<Contents> old);
 
   // --- defragmentation (keyspace_defragment.cc)

@@ -190,13 +190,17 @@ void Keyspace::Impl::record_range(const Entry& entry, uint64_t hash, size_t offs
   undo->key_changed(hash);
 }
 
-void Keyspace::Impl::record_edit(const Entry& entry, uint64_t hash, Journal& journal) {
+bool Keyspace::Impl::record_edit(const Entry& entry, uint64_t hash, Journal& journal) {
   const size_t bytes = entry.key().size() + journal.bytes();
   OldRecords old = journal.take();
-  if (old.empty()) return;
-  if (count_change_if_key_saved(entry.key(), hash)) return old.free_lazily(lazy_free);
-  undo->append(std::make_unique<EditRecord>(*this, entry, std::move(old)), bytes);
-  undo->key_changed(hash);
+  if (old.empty()) return false;
+  if (count_change_if_key_saved(entry.key(), hash)) {
+    old.free_lazily(lazy_free);
+  } else {
+    undo->append(std::make_unique<EditRecord>(*this, entry, std::move(old)), bytes);
+    undo->key_changed(hash);
+  }
+  return true;
 }
 
 void Keyspace::Impl::record_contents(std::unique_ptr<Contents> old) {

@@ -359,6 +359,16 @@ TEST_F(Eviction, UsageIsWhatObjectReports) {
   EXPECT_EQ(client.call("OBJECT FREQ new"), ":2\r\n");
 }
 
+// A client can read an imported key before the first entry has started the log's clock.
+TEST(ImportedKeys, AreNotIdleBeforeTheFirstEntry) {
+  constexpr data::TimeMs kNow = 1'800'000'000'000;
+  data::AccessMeter meter;
+  EXPECT_EQ(meter.idle_seconds(0, kNow), 0);
+  EXPECT_EQ(meter.frequency(0, kNow), data::AccessMeter::kInitialFrequency);
+  meter.set_start(kNow);
+  EXPECT_EQ(meter.idle_seconds(0, kNow + 7000), 7);
+}
+
 TEST_F(Eviction, SettingsAreSharedAndChecked) {
   EXPECT_THAT(client.call("CONFIG SET maxmemory-policy some"),
               HasSubstr("argument(s) must be one of the following: volatile-lru, volatile-lfu, "
