@@ -101,6 +101,8 @@ OPTIONS = {
     "profiles": (str, "FOLDER", "also save the profile of each row, for callgrind_annotate"),
     "kills": (positive(int), "N", "how often the leader is killed"),
     "reads": (positive(int), "N", "how many reads each server gets"),
+    "traces": (lambda text: text.split(","), "FILES", "each line is a read, 'KEY [VALUE_BYTES]'; *.xz files are decompressed"),
+    "turnover_s": (positive(float), "S", "the simulated time in which the cache replaces its contents"),
     "writes": (positive(int), "N", "how many writes the cluster gets"),
 }
 

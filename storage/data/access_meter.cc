@@ -12,11 +12,15 @@ namespace {
 // The LRU/LFU bits of an entry with no recorded access, such as one loaded from a snapshot.
 constexpr uint32_t kUnknown = 0;
 
-// Under LFU, the low 8 of an entry's 24 access bits are the counter. The upper 16 are the minute of
-// its last update.
+// Under LFU, the low 8 access bits are the counter, and the next 16 are the minute of its last
+// update. The top 3 count the later minutes in which the key was accessed, and do not decay.
 constexpr unsigned kLfuCountBits = 8;
 constexpr uint32_t kLfuCountMax = (1u << kLfuCountBits) - 1;
 constexpr uint32_t kMinuteMask = 0xffff;
+constexpr unsigned kReusesShift = 24;
+constexpr uint32_t kReusesMax = 7;
+// Each reuse lets a key stay idle this many times longer than a key that was never reused.
+constexpr int64_t kReuseWeight = 3;
 // The last access may seem to be in the future, if the clock was ahead at that time.
 constexpr uint32_t kClockSkewSecondsMax = 3600;
 
@@ -60,12 +64,21 @@ int64_t AccessMeter::idle_seconds(uint32_t access, TimeMs now) const {
 }
 
 uint32_t AccessMeter::frequency(uint32_t access, TimeMs now) const {
-  if (access == kUnknown) access = bits_for_frequency(kInitialFrequency, start_or(now));
-  const uint32_t count = access & kLfuCountMax;
+  const uint32_t count = access == kUnknown ? kInitialFrequency : access & kLfuCountMax;
   if (rules_.decay_minutes == 0) return count;
-  const uint32_t since = elapsed_with_wraparound(access >> kLfuCountBits, minutes(now), kMinuteMask,
-                                                 kClockSkewSecondsMax / 60);
-  return count - std::min(count, since / rules_.decay_minutes);
+  return count - std::min(count, idle_minutes(access, now) / rules_.decay_minutes);
+}
+
+uint32_t AccessMeter::idle_minutes(uint32_t access, TimeMs now) const {
+  const uint32_t used = access == kUnknown ? minutes(start_or(now)) : access >> kLfuCountBits;
+  return elapsed_with_wraparound(used, minutes(now), kMinuteMask, kClockSkewSecondsMax / 60);
+}
+
+int64_t AccessMeter::staleness(uint32_t access, TimeMs now) const {
+  // Fixed point, for the division. The added half minute keeps the result above 0.
+  constexpr int64_t kMinute = 256;
+  const int64_t idle = idle_minutes(access, now) * kMinute + kMinute / 2;
+  return idle / (1 + kReuseWeight * (access >> kReusesShift));
 }
 
 // Returns the LFU bits after one more access. The higher the counter, the less likely it grows.
@@ -75,7 +88,9 @@ uint32_t AccessMeter::increment_lfu_count(uint32_t access, TimeMs now) {
   random_ = random_ * 6364136223846793005 + 1442695040888963407;
   const double drawn = static_cast<double>(random_ >> 32) / std::numeric_limits<uint32_t>::max();
   const bool grows = drawn < 1 / (above * rules_.log_factor + 1);
-  return bits_for_frequency(count + (grows ? 1 : 0), now);
+  const uint32_t reuses = (access >> kReusesShift) + (idle_minutes(access, now) != 0 ? 1 : 0);
+  return std::min(reuses, kReusesMax) << kReusesShift |
+         bits_for_frequency(count + (grows ? 1 : 0), now);
 }
 
 uint32_t access_of(const Entry& entry) {

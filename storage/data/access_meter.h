@@ -1,6 +1,6 @@
-// When, or how often, each key was accessed (LRU and LFU): 24 bits in its entry, with the same
-// meaning as in Redis, so that eviction chooses as Redis does. These bits are not replicated: each
-// node counts the commands that it runs itself, and digests and snapshots leave them out.
+// When, or how often, each key was accessed (LRU and LFU): 27 bits in its entry. The low 24 have
+// the same meaning as in Redis, and the others break ties under LFU. These bits are not replicated:
+// each node counts the commands that it runs itself, and digests and snapshots leave them out.
 #pragma once
 
 #include <array>
@@ -52,6 +52,9 @@ class AccessMeter {
   int64_t idle_seconds(uint32_t access, TimeMs now) const;
   // Returns the LFU counter, 0 to 255, which grows with the logarithm of the number of accesses.
   uint32_t frequency(uint32_t access, TimeMs now) const;
+  // Orders keys whose LFU counters are equal. The result, from 1 to 2^24, grows with the idle time,
+  // and is lower for a key that was accessed in several different minutes.
+  int64_t staleness(uint32_t access, TimeMs now) const;
 
   // The bits for a key whose idle time or frequency a client gives (RESTORE). An idle time of more
   // than half a year counts as half a year.
@@ -65,6 +68,7 @@ class AccessMeter {
     return static_cast<uint32_t>(static_cast<uint64_t>(now) / 1000) & kMask;
   }
   TimeMs start_or(TimeMs now) const { return start_ms_ != 0 ? start_ms_ : now; }
+  uint32_t idle_minutes(uint32_t access, TimeMs now) const;  // given a key's LFU bits
   // False if the command has counted this key already.
   bool count_once(uint64_t key_id);
   uint32_t increment_lfu_count(uint32_t access, TimeMs now);

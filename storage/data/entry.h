@@ -82,8 +82,8 @@ class EntryHeader {
   const char* at(size_t offset) const { return reinterpret_cast<const char*>(this) + offset; }
   char* at(size_t offset) { return reinterpret_cast<char*>(this) + offset; }
 
-  static constexpr unsigned kShortKeyBits = 10;
-  static constexpr unsigned kAccessBits = 24;
+  static constexpr unsigned kShortKeyBits = 8;
+  static constexpr unsigned kAccessBits = 27;
 
   // One word. type_, store_, grown_in_place_ and embedded_length_ are for Entry.
   uint64_t type_ : 4;

@@ -29,6 +29,17 @@ size_t evictable_key_count(const Keyspace& keyspace, const EvictionPolicy& polic
   return policy.keys == Keys::kAll ? keyspace.size() : keyspace.size_with_expiry();
 }
 
+// The counter decides, as in Redis. But most counters decay to 0 within minutes, where Redis would
+// choose at random. Ties go to the key that holds the most memory for the least use.
+int64_t lfu_score(const data::AccessMeter& meter, const data::Entry& entry, data::TimeMs now) {
+  // Even larger values are not evicted sooner, because they are expensive to rebuild.
+  constexpr size_t kScoredBytesMax = size_t{1} << 16;
+  constexpr int64_t kAboveAnyTieBreak = int64_t{1} << 48;
+  const uint32_t access = data::access_of(entry);
+  const auto bytes = static_cast<int64_t>(std::min(data::memory_of(entry), kScoredBytesMax));
+  return meter.staleness(access, now) * bytes - meter.frequency(access, now) * kAboveAnyTieBreak;
+}
+
 // A blocked change stream cannot drop events. If they took about as much memory as the evicted
 // keys, eviction would delete all keys and free nothing.
 bool outweighs_its_events(std::span<const ChangeRule* const> blocked, uint32_t database,
@@ -73,7 +84,7 @@ Evictor::Score Evictor::score_of(const data::Entry& entry, data::TimeMs now) con
       // Unlike the idle time, the time of the last access is comparable with earlier samples.
       return meter.idle_seconds(data::access_of(entry), now) - now / 1000;
     case Order::kLfu:
-      return -Score{meter.frequency(data::access_of(entry), now)};
+      return lfu_score(meter, entry, now);
     case Order::kShortestTtl:
       return -data::expiry_of(entry);
     case Order::kRandom:

@@ -43,6 +43,14 @@ class Bench(unittest.TestCase):
         for name in COMMANDS:
             self.assertIn("--dir FOLDER", self.bench(name, "--help"))
 
+    def test_a_cache_that_holds_a_whole_trace_misses_each_key_once(self):
+        trace = self.folder / "trace.txt"
+        trace.write_text("a 10\nb\na 10\nc 5000\n" * 5)
+        rows = self.bench("hit_rate", "--traces", trace, "--loads", "lfu", "--turnover_s", 60, "--dir", self.folder)
+        self.assertEqual(rows.count("| 15.0% | 1.000 |"), 2, rows)
+        trace.write_text("a large\n")
+        self.assertIn("KEY [VALUE_BYTES]", self.bench("hit_rate", "--traces", trace, "--dir", self.folder, code=1))
+
     def test_a_table_with_a_baseline_is_printed_and_drawn_again_from_its_json(self):
         saved, chart = self.folder / "saved.json", self.folder / "chart.svg"
         table = self.bench(

@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "server/replica/memory/evictor.h"
 #include "tests/unit/server/replica/log_kit.h"
 
 namespace raftkv {
@@ -78,6 +79,71 @@ TEST_F(Eviction, EvictsTheLeastFrequentlyUsedKey) {
   write("new", 0, 8);
   for (const int one : missing("k", 36)) EXPECT_LT(one, 10);
   EXPECT_LE(used(), kLimit);
+}
+
+// The evictor's choice between two keys.
+class LfuChoice : public Eviction {
+ protected:
+  void SetUp() override {
+    choose("allkeys-lfu");
+    ASSERT_EQ(client.call("CONFIG SET lfu-log-factor 0"), "+OK\r\n");
+  }
+  void pass_minutes(int minutes) { node.pass_ms(minutes * 60'000); }
+  // Names are tried in both orders, so that their positions in the table cannot explain the choice.
+  template <typename Prepare>
+  void expect_choice(Prepare prepare) {
+    for (const auto& [evicted, kept] :
+         {std::pair<std::string, std::string>("a", "b"), {"b", "a"}}) {
+      client.call("FLUSHALL");
+      prepare(evicted, kept);
+      client.call("SET now 1");
+      client.call("DEL now");
+      const server::StateMachine& state = node.replica().state();
+      const auto choice = server::Evictor(state, 1).choose(state.log_time_ms(), {});
+      ASSERT_TRUE(choice);
+      EXPECT_EQ(choice->key, evicted);
+    }
+  }
+};
+
+TEST_F(LfuChoice, AHigherCounterOutweighsAnySizeAndIdleTime) {
+  ASSERT_EQ(client.call("CONFIG SET lfu-decay-time 0"), "+OK\r\n");
+  expect_choice([&](const std::string& evicted, const std::string& kept) {
+    write(kept, client);
+    client.call("STRLEN " + kept);
+    pass_minutes(600);
+    client.call("SET " + evicted + " v");
+  });
+}
+
+TEST_F(LfuChoice, OfEqualCountersTakesTheKeyThatWasIdleLonger) {
+  expect_choice([&](const std::string& evicted, const std::string& kept) {
+    for (const std::string& key : {evicted, kept}) {
+      client.call("SET " + key + " v");
+      pass_minutes(10);
+    }
+  });
+}
+
+TEST_F(LfuChoice, OfEqualCountersTakesTheLargerKey) {
+  expect_choice([&](const std::string& evicted, const std::string& kept) {
+    client.call("SET " + kept + " v");
+    pass_minutes(10);
+    client.call("SETRANGE " + evicted + " 1000 v");
+    pass_minutes(10);
+  });
+}
+
+TEST_F(LfuChoice, OfEqualCountersKeepsTheKeyThatWasUsedAgainLater) {
+  expect_choice([&](const std::string& evicted, const std::string& kept) {
+    client.call("SET " + kept + " v");
+    pass_minutes(2);
+    client.call("GET " + kept);
+    pass_minutes(10);
+    client.call("SET " + evicted + " v");
+    client.call("GET " + evicted);
+    pass_minutes(10);
+  });
 }
 
 TEST_F(Eviction, EvictsAnyKeyIfThePolicyIsRandom) {
