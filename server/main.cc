@@ -16,7 +16,7 @@
 
 #include <string_view>
 #include "base/optional_system_calls.h"
-#include "base/settings_text.h"
+#include "base/text/settings_text.h"
 #include "resp/redis_version.h"
 #include "server/command/core/command.h"
 #include "server/command/core/version.h"

@@ -7,15 +7,16 @@
 #include <algorithm>
 #include <atomic>
 #include <deque>
+#include <map>
 #include <mutex>
 #include <optional>
 #include <string>
 #include <thread>
-#include <unordered_map>
 #include <utility>
 
 #include "base/check.h"
 #include "base/optional_system_calls.h"
+#include "base/sweep.h"
 #include "server/net/relay.h"
 
 namespace raftkv::server {
@@ -23,7 +24,7 @@ namespace {
 
 // How often a thread checks the timeouts of its relays, if it has any; and while it stops.
 constexpr uint64_t kRelayCheckMs = 1000;
-constexpr uint64_t kStoppingCheckMs = 10;
+constexpr uint64_t kShortCheckMs = 10;  // within a pass over the relays, and while stopping
 // A batch's buffer of up to this size is used again.
 constexpr size_t kKeptBatchBytes = size_t{128} << 10;
 
@@ -149,15 +150,17 @@ class RelayWorker final : private MailboxCarrier, private Relay::Owner {
   }
 
   void check() {
-    for (const auto& [relay, owned] : relays_) {
+    if (!checks_.has_work()) checks_.request();
+    checks_.advance(relays_, kRelaysCheckedPerTick, [this](const auto& relay) {
       if (uv_now(loop_) >= deadline_ms_) relay->close();
       relay->check();
-    }
+    });
+    check_every(checks_.has_work() || deadline_ms_ != UINT64_MAX ? kShortCheckMs : kRelayCheckMs);
   }
 
   void on_inbox_closed(uint64_t deadline_ms) override {
     deadline_ms_ = deadline_ms;
-    if (!relays_.empty()) check_every(kStoppingCheckMs);
+    if (!relays_.empty()) check_every(kShortCheckMs);
     multiplexer_.disconnect();
   }
 
@@ -169,7 +172,8 @@ class RelayWorker final : private MailboxCarrier, private Relay::Owner {
   uv_timer_t timer_{};
   uint64_t deadline_ms_ = UINT64_MAX;
   std::unique_ptr<char[]> buffer_ = std::make_unique_for_overwrite<char[]>(Pump::kBufferBytes);
-  std::unordered_map<Relay*, std::unique_ptr<Relay>> relays_;
+  std::map<Relay*, std::unique_ptr<Relay>> relays_;
+  Sweep<Relay*> checks_;
   std::atomic<size_t> sockets_ = 0;
 };
 

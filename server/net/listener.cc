@@ -12,6 +12,7 @@
 #include "base/check.h"
 #include "base/heap_reserve.h"
 #include "base/plural.h"
+#include "base/sweep.h"
 #include "server/command/connection/access.h"
 #include "server/net/client_connection.h"
 #include "server/net/fd_limit.h"
@@ -23,6 +24,8 @@ namespace {
 // Housekeeping visits every connection once in kHousekeepingSlices ticks.
 constexpr uint64_t kHousekeepingTickMs = 100;
 constexpr size_t kHousekeepingSlices = 10;
+// With more connections than this in a slice, the ticks get shorter instead.
+constexpr size_t kHousekeptPerTickMax = 256;
 // Connections that have not logged in may have half of maxclients, and at least this many: after a
 // failover, a whole backlog of good clients may be accepted before the first of them is read.
 constexpr size_t kNotLoggedInLimitMin = kClientBacklog;
@@ -168,8 +171,8 @@ class ClientListener::Impl {
   std::unordered_map<ClientConnection*, std::unique_ptr<ClientConnection>> closing_;
   uint64_t last_id_ = 0;
   uint64_t queue_served_in_turn_ = 0;
-  uint64_t housekept_id_ = 0;  // the last client that the present round of housekeeping has done
-  ClientBuffers this_round_;   // the largest buffers that it has seen
+  Sweep<uint64_t> housekeeping_;
+  ClientBuffers this_round_;  // the largest buffers that its current pass has seen
   ClientBuffers last_round_;
   size_t fd_limit_connections_ = 0;   // how many connections the limit on open files was asked for
   size_t descriptors_ = 0;            // how many it allows
@@ -509,19 +512,17 @@ void ClientListener::Impl::housekeep() {
   context_.output_is_scarce =
       (limit != 0 && context_.memory.unsent > limit) ||
       (context_.memory.unsent != 0 && views_.dataset.memory().replies_over_budget);
-  const size_t count = clients_.size() / kHousekeepingSlices + 1;
-  auto next = clients_.upper_bound(housekept_id_);
-  for (size_t done = 0; done < count && next != clients_.end(); ++done) {
-    ClientConnection& connection = *next->second;
-    housekept_id_ = next->first;
-    ++next;  // before the connection may go away
+  const size_t slice = clients_.size() / kHousekeepingSlices + 1;
+  const size_t count = std::min(slice, kHousekeptPerTickMax);
+  uv_timer_set_repeat(&timer_, std::max<uint64_t>(kHousekeepingTickMs * count / slice, 1));
+  if (!housekeeping_.has_work()) housekeeping_.request();
+  housekeeping_.advance(clients_, count, [this](const auto& owned) {
+    ClientConnection& connection = *owned;  // its entry may go away
     this_round_.input_max = std::max(this_round_.input_max, connection.state().input_bytes);
     this_round_.output_max = std::max(this_round_.output_max, connection.state().output_bytes);
     connection.housekeep();
-  }
-  if (next != clients_.end()) return;
-  housekept_id_ = 0;
-  last_round_ = std::exchange(this_round_, {});
+  });
+  if (!housekeeping_.has_work()) last_round_ = std::exchange(this_round_, {});
 }
 
 ClientBuffers ClientListener::Impl::buffers() const {

@@ -16,6 +16,9 @@
 
 namespace raftkv::server {
 
+// The owner of many relays calls check() for at most this many in one turn of its loop.
+inline constexpr size_t kRelaysCheckedPerTick = 1024;
+
 class Relay final : private Pump::Owner {
  public:
   class Owner {

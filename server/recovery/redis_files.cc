@@ -21,7 +21,7 @@
 
 #include "base/descriptor.h"
 #include "base/optional_system_calls.h"
-#include "base/settings_text.h"
+#include "base/text/settings_text.h"
 #include "resp/inline_request.h"
 #include "storage/disk/file_error.h"
 #include "storage/disk/replace_file.h"

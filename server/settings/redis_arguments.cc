@@ -12,7 +12,7 @@
 #include <algorithm>
 #include "base/address.h"
 #include "base/parse_number.h"
-#include "base/settings_text.h"
+#include "base/text/settings_text.h"
 #include "base/text/split.h"
 #include "resp/inline_request.h"
 #include "server/command/acl/acl_file.h"

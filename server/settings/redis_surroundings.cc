@@ -8,7 +8,7 @@
 
 #include "base/ascii.h"
 #include "base/descriptor.h"
-#include "base/settings_text.h"
+#include "base/text/settings_text.h"
 #include "server/recovery/redis_files.h"
 #include "server/settings/config.h"
 #include "server/settings/redis_start.h"

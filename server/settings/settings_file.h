@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "base/error.h"
-#include "base/settings_text.h"
+#include "base/text/settings_text.h"
 
 namespace raftkv::server {
 

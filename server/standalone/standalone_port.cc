@@ -304,6 +304,11 @@ bool StandalonePort::close_dismissed_clients() {
 // --- time -------------------------------------------------------------------------------------
 
 void StandalonePort::watch() {
+  checks_.request();
+  tick_fast();
+}
+
+void StandalonePort::tick_fast() {
   auto* timer = reinterpret_cast<uv_handle_t*>(&timer_);
   if (uv_is_closing(timer) != 0) return;
   if (uv_is_active(timer) != 0 && uv_timer_get_repeat(&timer_) == kTickMs) return;
@@ -315,17 +320,21 @@ void StandalonePort::watch() {
 void StandalonePort::check() {
   dialer_->check();
   const uint64_t now = uv_now(loop_);
-  bool more = leader_.id == 0 && !proxies_.empty();
+  const bool slow_tick = now - slow_tick_ms_ >= kSlowTickMs;
+  if (slow_tick) slow_tick_ms_ = now;
+  if (slow_tick || stopping_) checks_.request();
   const bool abandoned = leader_.id == 0 && now - leaderless_since_ms_ >= silence_ms_;
   const bool overdue = stopping_ && now >= stop_deadline_ms_;
   // Closing only begins here, so nothing leaves the maps while they are walked.
-  for (auto& [relay, entry] : proxies_) {
+  checks_.advance(proxies_, kRelaysCheckedPerTick, [&](Entry& entry) {
+    Relay* const relay = entry.relay.get();
     if (abandoned) relay->end(kDrainMs);
     if (stopping_ && now >= forward_until_ms_) relay->end(stop_deadline_ms_ - forward_until_ms_);
     if (overdue) relay->close();
     if (relay->is_opening() && has_waited_too_long(entry)) give_up(*relay);
-    more |= relay->check();
-  }
+    if (relay->check() || leader_.id == 0) checks_.request();
+    if (std::exchange(entry.measured_ms, slow_tick_ms_) != slow_tick_ms_) measure_stranger(entry);
+  });
   for (auto& [link, owned] : links_) {
     // The last replies get a moment beyond the grace, in which the listener cuts its clients off.
     if (overdue && now - stop_deadline_ms_ >= kDrainMs) link->close();
@@ -335,14 +344,12 @@ void StandalonePort::check() {
        waiting_.pop_front()) {
     give_up(*waiting_.front());
   }
-  if (now - slow_tick_ms_ >= kSlowTickMs) {
-    slow_tick_ms_ = now;
+  if (slow_tick) {
     drop_hung_up();
-    measure_strangers();
     dial_leader();
   }
   serve_waiting();
-  if (more || stopping_ || !waiting_.empty()) return;
+  if (checks_.has_work() || stopping_ || !waiting_.empty()) return tick_fast();
   if (proxies_.empty() && !listens()) {
     uv_timer_stop(&timer_);
   } else {
@@ -382,12 +389,10 @@ void StandalonePort::drop_hung_up() {
 
 // Clients that wait for a leader are not counted: they have had no chance to log in, and during a
 // failover they are all the clients.
-void StandalonePort::measure_strangers() {
-  for (auto& [relay, entry] : proxies_) {
-    if (!entry.has_slot || !relay->is_stranger() || relay->is_waiting()) continue;
-    const size_t bytes = relay->measure_memory();
-    clients_.count_stranger_bytes(std::exchange(entry.stranger_bytes, bytes), bytes);
-  }
+void StandalonePort::measure_stranger(Entry& entry) {
+  if (!entry.has_slot || !entry.relay->is_stranger() || entry.relay->is_waiting()) return;
+  const size_t bytes = entry.relay->measure_memory();
+  clients_.count_stranger_bytes(std::exchange(entry.stranger_bytes, bytes), bytes);
 }
 
 void StandalonePort::on_login(Relay& relay) {

@@ -27,6 +27,7 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -34,6 +35,7 @@
 
 #include "base/error.h"
 #include "base/log_throttle.h"
+#include "base/sweep.h"
 #include "server/net/byte_stream.h"
 #include "server/net/listener.h"
 #include "server/net/relay.h"
@@ -113,7 +115,8 @@ class StandalonePort final : private Relay::Owner, private ProxyLink::Owner {
     ClientSource source;
     uint64_t accepted_ms = 0;
     size_t stranger_bytes = 0;
-    bool has_slot = false;  // of ClientListener::reserve_proxy_slot()
+    uint64_t measured_ms = 0;  // the slow tick for which stranger_bytes was measured
+    bool has_slot = false;     // of ClientListener::reserve_proxy_slot()
   };
 
   void on_opened(Relay& relay, bool accepted) override;
@@ -136,10 +139,11 @@ class StandalonePort final : private Relay::Owner, private ProxyLink::Owner {
   bool has_waited_too_long(const Entry& entry) const;
   void give_up(Relay& relay);
   void drop_hung_up();
-  void measure_strangers();
+  void measure_stranger(Entry& entry);
   void forget_stranger(Entry& entry);
   void shed(Entry& entry, std::string_view reply);
   void release_slot(Entry& entry);
+  void tick_fast();
   void check();
   void finish_if_stopped();
 
@@ -158,7 +162,8 @@ class StandalonePort final : private Relay::Owner, private ProxyLink::Owner {
   Leader leader_;
   Leader last_known_;  // leader_, or the one before while none is known
   uint64_t leaderless_since_ms_ = 0;
-  std::unordered_map<Relay*, Entry> proxies_;
+  std::map<Relay*, Entry> proxies_;
+  Sweep<Relay*> checks_;
   std::deque<Relay*> waiting_;  // for a leader, or for the link to it; oldest first
   // Those that this node has dialled, and those of nodes that proxy their clients to this one.
   std::unordered_map<ProxyLink*, std::unique_ptr<ProxyLink>> links_;

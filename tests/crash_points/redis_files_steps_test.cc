@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "base/settings_text.h"
+#include "base/text/settings_text.h"
 #include "server/process/startup/redis_data.h"
 #include "storage/log/identity.h"
 #include "tests/crash_points/every_step.h"

@@ -11,8 +11,8 @@
 #include <sstream>
 #include <vector>
 
-#include "base/settings_text.h"
 #include "base/shard/topology.h"
+#include "base/text/settings_text.h"
 #include "client/address.h"
 
 namespace raftkv::client {

@@ -15,8 +15,8 @@
 #include <utility>
 #include <vector>
 
-#include "base/settings_text.h"
 #include "base/shard/topology.h"
+#include "base/text/settings_text.h"
 #include "raft/codec.h"
 #include "server/auth/user_files.h"
 #include "server/process/startup/log_space.h"
