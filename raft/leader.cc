@@ -247,6 +247,16 @@ void Leader::advance_commit() {
   advance_membership();
 }
 
+// Unlike a heartbeat, an empty Append also informs a follower whose acknowledgement is outstanding.
+void Leader::announce_commit() {
+  for (Progress& peer : peers_) {
+    const Index sent = peer.next() - 1;
+    if (peer.mode() == Progress::Mode::kReplicate && !needs_compacted_entries(peer, core_.log) &&
+        peer.sent_commit() < std::min(core_.commit(), sent) && !may_send(peer))
+      send_append(peer, sent);
+  }
+}
+
 // --- rounds, reads and the lease ---------------------------------------------------------------
 
 void Leader::send_heartbeats() {

@@ -27,6 +27,7 @@ class Leader {
   void on_heartbeat_reply(const Message& message, const HeartbeatReply& reply);
   // Commits what a quorum has synced. Call this when our durable index or a match index grows.
   void advance_commit();
+  void announce_commit();
 
   std::expected<Index, ProposeError> propose(Payload payload, uint64_t time_us, EntryKind kind);
   void add_read(uint64_t number) { reads_.add(number, core_.log.last_index()); }

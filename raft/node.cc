@@ -381,6 +381,10 @@ void Node::probe_disk() {
   impl_->core.probe_disk();
 }
 
+void Node::announce_commit() {
+  if (impl_->leadership) impl_->leadership->announce_commit();
+}
+
 bool Node::transfer(NodeId target) {
   return impl_->leadership && impl_->leadership->transfer(target);
 }

@@ -293,6 +293,10 @@ class Node {
   // nothing if a write is in flight, or before the first term.
   void probe_disk();
 
+  // Sends the commit index to the followers now. Otherwise they learn it from the next entry or
+  // heartbeat. Does nothing unless this node leads.
+  void announce_commit();
+
   // Transfers leadership to the voter `target` (thesis 3.10); 0: to the best-rated voter, and among
   // equals to the one with the most recent log. Proposals are refused until the attempt ends: after
   // one election timeout, or timeout_with_syncs_us(3) per step for a slow but responsive target.

@@ -22,6 +22,9 @@ inline constexpr uint32_t kResumptionVersion = 4;
 inline constexpr size_t kSecretBytes = 32;
 // RAFT.PROXY RENEW acknowledges the replies of at most this many connections.
 inline constexpr size_t kAcknowledgementsMax = 4096;
+// A new leader waits at most this long for the proxies to resume their subscribers. Publishers wait
+// with it, so this must stay well below the default of --outcome_timeout_ms.
+inline constexpr uint64_t kGracePeriodMsMax = 15'000;
 // As an acknowledgement: the connection is closed, and none of its requests may run any more.
 inline constexpr uint64_t kClosed = UINT64_MAX;
 

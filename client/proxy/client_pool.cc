@@ -8,7 +8,11 @@ namespace raftkv::client::proxy {
 
 namespace {
 
-constexpr uint64_t kSweepMs = 50;
+// The interval between sweeps over all clients. It grows with their number, so that idle clients
+// take only a small share of the processor.
+constexpr uint64_t kSweepMsMin = 50;
+constexpr size_t kSweptClientsPerMs = 40;
+constexpr size_t kSweptClientsPerTurn = 256;
 constexpr uint64_t kLingerMs = 500;
 constexpr int kAcceptsPerEvent = 64;
 // The measured peak of a connection besides its buffers, when all links reopen after a failover.
@@ -68,14 +72,17 @@ void ClientPool::on_ready(Client& client, Socket& socket, ByteQueue& input) {
 
 void ClientPool::tick() {
   const ProxyContext& context = environment_.context;
-  if (std::exchange(route_, context.route) == context.route && context.now_ms < sweep_at_ms_)
-    return;
-  sweep_at_ms_ = context.now_ms + kSweepMs;
-  for (auto next = clients_.begin(); next != clients_.end();) {
-    Client& client = next++->second;
+  const Route before = std::exchange(route_, context.route);
+  if (route_ != before || (!sweep_.has_work() && context.now_ms >= sweep_at_ms_)) {
+    sweep_.request();
+    sweep_at_ms_ = context.now_ms + std::max<uint64_t>(kSweepMsMin, size() / kSweptClientsPerMs);
+  }
+  sweep_.advance(clients_, kSweptClientsPerTurn, [this](Client& client) {
     acknowledge(client);
     serve(client);
-  }
+  });
+  spreads_route_ = sweep_.has_work() && (spreads_route_ || route_.epoch != before.epoch);
+  for (const uint64_t id : links_.take_turn(spreads_route_)) open_link(clients_.at(id));
   enforce_memory_limit();
 }
 
@@ -88,6 +95,9 @@ void ClientPool::serve(Client& client) {
   if (client.socket->failed() || may_close(client)) return remove(client);
   client.socket->watch(connection.reads_client());
   if (client.link) client.link->watch(connection.reads_leader());
+  resuming_ -= client.resuming ? 1 : 0;
+  client.resuming = connection.awaits_resumption();
+  resuming_ += client.resuming ? 1 : 0;
   memory_ -= client.memory;
   client.memory = client_bytes_ + connection.memory() + (client.link ? client.link->memory() : 0);
   memory_ += client.memory;
@@ -95,22 +105,35 @@ void ClientPool::serve(Client& client) {
   environment_.context.memory_is_short = memory_ > environment_.plan.memory_bytes_max / 4;
 }
 
-// The loop ends, because the connection delays its next attempt after repeated failures.
+void ClientPool::open_link(Client& client) {
+  ProxiedConnection& connection = client.connection;
+  connection.advance();  // the route may have changed while the client was queued
+  if (connection.wants_link()) {
+    connection.open_link();
+    client.link = finder_.leader().connect(environment_, [this, &client] {
+      on_ready(client, *client.link, client.connection.from_leader);
+    });
+  }
+  serve(client);
+}
+
 void ClientPool::serve_link(Client& client) {
   ProxiedConnection& connection = client.connection;
-  while (true) {
-    if (!connection.has_link()) {
-      client.link.reset();
-      if (!connection.wants_link()) return;
-      connection.open_link();
-      client.link = finder_.leader().connect(environment_, [this, &client] {
-        on_ready(client, *client.link, client.connection.from_leader);
-      });
-    }
+  if (connection.has_link()) {
     client.link->send(connection.to_leader);
-    if (!client.link->ended()) return;
-    connection.drop_link();
-    connection.advance();
+    if (client.link->ended()) {
+      connection.drop_link();
+      connection.advance();
+    }
+  }
+  if (!connection.has_link()) client.link.reset();
+  if (connection.wants_link()) {
+    links_.enqueue(client.id, connection.link_priority());
+    client.scheduled = true;
+  } else if (client.scheduled && connection.to_leader.empty()) {
+    // A socket takes the first request once it has connected and finished its handshake.
+    links_.remove(client.id);
+    client.scheduled = false;
   }
 }
 
@@ -132,6 +155,8 @@ void ClientPool::acknowledge(Client& client) {
 void ClientPool::remove(Client& client) {
   client.connection.close();
   acknowledge(client);
+  links_.remove(client.id);
+  resuming_ -= client.resuming ? 1 : 0;
   memory_ -= client.memory;
   clients_.erase(clients_.find(client.id));
 }
@@ -149,8 +174,7 @@ void ClientPool::enforce_memory_limit() {
 }
 
 bool ClientPool::awaits_resumption() const {
-  return std::ranges::any_of(
-      clients_, [](const auto& entry) { return entry.second.connection.awaits_resumption(); });
+  return resuming_ != 0 || spreads_route_ || route_.epoch != environment_.context.route.epoch;
 }
 
 void ClientPool::drain() {

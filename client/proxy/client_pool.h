@@ -4,6 +4,8 @@
 
 #include <map>
 
+#include "base/sweep.h"
+#include "client/proxy/core/link_scheduler.h"
 #include "client/proxy/leader_finder.h"
 #include "client/proxy/session_keeper.h"
 
@@ -14,14 +16,16 @@ class ClientPool {
   ClientPool(Environment& environment, const LeaderFinder& finder, SessionKeeper& keeper,
              Descriptor listener);
 
-  // Call this every few milliseconds.
+  // Call this after each iteration of the event loop, and every few milliseconds.
   void tick();
+  // True if tick() has more to do immediately.
+  bool has_work() const { return sweep_.has_work() || links_.has_work(); }
   // Stops accepting, and ends each connection at a safe point.
   void drain();
   // Ends all connections now.
   void abort();
 
-  // True if the leader has yet to resume some subscriber.
+  // True unless the leader is known to have resumed all subscribers.
   bool awaits_resumption() const;
   size_t size() const { return clients_.size(); }
   size_t memory() const { return memory_; }
@@ -39,6 +43,8 @@ class ClientPool {
     std::unique_ptr<Socket> link;
     size_t memory = 0;         // as last counted
     uint64_t close_at_ms = 0;  // set once the last reply is sent
+    bool scheduled = false;    // links_ has it
+    bool resuming = false;     // resuming_ counts it
   };
 
   void accept();
@@ -46,6 +52,7 @@ class ClientPool {
   // These may destroy the client.
   void serve(Client& client);
   void remove(Client& client);
+  void open_link(Client& client);
   void serve_link(Client& client);
   bool may_close(Client& client) const;
   void acknowledge(Client& client);
@@ -58,8 +65,12 @@ class ClientPool {
   const size_t clients_max_;
   std::optional<Socket> listener_;
   std::map<uint64_t, Client> clients_;
-  Route route_;  // at the last sweep over all clients
+  LinkScheduler links_;
+  Sweep<uint64_t> sweep_;
   uint64_t sweep_at_ms_ = 0;
+  Route route_;                 // as tick() last saw it
+  bool spreads_route_ = false;  // some clients have yet to see that route
+  size_t resuming_ = 0;         // subscribers that await their resumption
   size_t memory_ = 0;
   uint64_t last_id_ = 0;
   uint64_t rejected_ = 0;

@@ -64,12 +64,15 @@ void LeaderFinder::tick() {
 }
 
 // The polling connections outlive a revoked password or an expired certificate, so only a new
-// connection shows whether clients can be served.
+// connection shows whether clients can be served. It also finds a changed password, which the links
+// to a new leader need within the grace period.
 void LeaderFinder::check_new_links() {
   probe_.check_timeout();
-  if (!route_.reachable || probe_.busy() || probe_.elapsed_ms() < kSlowRetryMs) return;
+  if (!route_.reachable || probe_.busy()) return;
+  const bool new_leader = std::exchange(probed_epoch_, route_.epoch) != route_.epoch;
+  if (!new_leader && probe_.elapsed_ms() < kSlowRetryMs) return;
   const bool suspect = std::exchange(environment_.context.attach_failed, false) || new_links_fail_;
-  if (!suspect && probe_.elapsed_ms() < kLoginCheckMs) return;
+  if (!new_leader && !suspect && probe_.elapsed_ms() < kLoginCheckMs) return;
   probe_.ask(leader_, resp::sidecar::request_of("RAFT.PROXY", "LEADER"),
              [this](const Result<std::string>& reply) {
                if (!reply && !new_links_fail_)
@@ -158,7 +161,7 @@ void LeaderFinder::follow(const Node& node, uint64_t term) {
   if (term != route_.term || (moves && !route_.reachable)) {
     ++route_.epoch;
     probe_.reset();
-    environment_.context.attach_failed |= std::exchange(new_links_fail_, false);
+    new_links_fail_ = false;
   } else if (moves && !node.is_member) {
     return;
   }

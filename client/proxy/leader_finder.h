@@ -57,6 +57,7 @@ class LeaderFinder {
   std::string refusal_;
   NodeChannel probe_{environment_};
   bool new_links_fail_ = false;
+  uint64_t probed_epoch_ = 0;
 };
 
 }  // namespace raftkv::client::proxy

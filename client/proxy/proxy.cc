@@ -51,7 +51,7 @@ class Proxy {
     uv_timer_start(
         &timer, [](uv_timer_t* due) { static_cast<Proxy*>(due->data)->tick(); }, 0, kTickMs);
     while (!result_) {
-      uv_run(environment_.loop, UV_RUN_ONCE);
+      uv_run(environment_.loop, clients_.has_work() ? UV_RUN_NOWAIT : UV_RUN_ONCE);
       clients_.tick();
     }
     uv_timer_stop(&timer);
@@ -70,7 +70,7 @@ class Proxy {
   void tick() {
     environment_.read_clock();
     finder_.tick();
-    keeper_.tick(finder_.leader(), [this] { return clients_.awaits_resumption(); });
+    keeper_.tick(finder_.leader(), clients_.awaits_resumption());
     if (stop_requested != 0) return shut_down();
     if (environment_.context.route.term == 0 && !was_ready_ && !finder_.refusal().empty())
       result_ = make_error(ErrorCode::kRefused, finder_.refusal());

@@ -11,7 +11,6 @@ namespace {
 
 constexpr uint64_t kSessionTtlMinMs = 120'000;
 constexpr uint64_t kRenewalMs = 2000;
-constexpr uint64_t kResumptionMsMax = 5000;
 constexpr uint64_t kAcknowledgementMs = 200;
 // More than the session table has room for with its default limit.
 constexpr size_t kQueuedAcknowledgementsMax = 1'500'000;
@@ -30,7 +29,7 @@ void SessionKeeper::acknowledge(uint64_t connection, uint64_t number) {
   if (acknowledgements_.size() < kQueuedAcknowledgementsMax) acknowledgements_[connection] = number;
 }
 
-void SessionKeeper::tick(const Target& leader, const std::function<bool()>& awaits_resumption) {
+void SessionKeeper::tick(const Target& leader, bool awaits_resumption) {
   // A write that is sent in an expired session would get UNKNOWN, so it waits for the next one.
   if (environment_.context.now_ms - renewed_at_ms_ > ttl_ms_ / 2) route_.session = 0;
   if (std::exchange(epoch_, route_.epoch) != route_.epoch) {
@@ -44,8 +43,8 @@ void SessionKeeper::tick(const Target& leader, const std::function<bool()>& awai
   if (new_leader_since_ms_ && environment_.context.now_ms > *new_leader_since_ms_ + start_wait_ms)
     route_.starting = false;
   if (channel_.busy() || !route_.reachable) return;
-  if (new_leader_since_ms_ && route_.session != 0 &&
-      environment_.context.now_ms < *new_leader_since_ms_ + kResumptionMsMax && awaits_resumption())
+  if (new_leader_since_ms_ && route_.session != 0 && awaits_resumption &&
+      environment_.context.now_ms < *new_leader_since_ms_ + resp::sidecar::kGracePeriodMsMax)
     return;
   const bool urgent = new_leader_since_ms_ || route_.session == 0 || closing_ ||
                       acknowledgements_.size() >= resp::sidecar::kAcknowledgementsMax;

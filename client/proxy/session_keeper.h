@@ -2,7 +2,6 @@
 // thread only.
 #pragma once
 
-#include <functional>
 #include <map>
 #include <optional>
 
@@ -15,8 +14,8 @@ class SessionKeeper {
   explicit SessionKeeper(Environment& environment);
 
   // Call this every few milliseconds. The first renewal tells a new leader that all subscribers
-  // have resumed, so it is delayed while awaits_resumption() is true.
-  void tick(const Target& leader, const std::function<bool()>& awaits_resumption);
+  // have resumed, so it is delayed while `awaits_resumption` is true.
+  void tick(const Target& leader, bool awaits_resumption);
   // Queues the result of ProxiedConnection::take_acknowledgement() for the next renewal.
   void acknowledge(uint64_t connection, uint64_t number);
   // Makes later ticks close the session.

@@ -134,6 +134,7 @@ void GracefulShutdown::wait_for_quiet() {
 
 void GracefulShutdown::drain_clients() {
   phase_ = Phase::kDraining;
+  replica_->sidecar_links().stop();
   client_ports_.stop([this] {
     phase_ = Phase::kAwaitingAcks;
     acks_deadline_us_ = monotonic_clock_us() + kPublishAckTimeoutUs;

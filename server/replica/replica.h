@@ -147,7 +147,7 @@ class Replica {
   bool react_to_commits();
   bool run_maintenance();
   void throttle_writes();
-  void release_output();
+  bool release_output();
 
   // The steps of those phases.
   void sync_role_with_core();

@@ -20,7 +20,7 @@ bool Replica::end_turn() {
   more |= react_to_commits();
   more |= run_maintenance();
   throttle_writes();
-  release_output();
+  more |= release_output();
 
   RAFTKV_CHECK(consensus_.leading() || state_.databases().undo().empty(),
                "a node that is not the leader has uncommitted changes");
@@ -107,15 +107,17 @@ void Replica::throttle_writes() {
 
 // Releases the replies and messages that waited for a commit or a ReadIndex round, and wakes
 // waiting sessions. This comes last, when all commits and rollbacks of the turn are known.
-void Replica::release_output() {
+bool Replica::release_output() {
   // The feed must see a snapshot that began in this turn before another command runs.
   feed_.end_turn(executor_.is_ready_leader());
   // Invalidations are queued behind the gates, and published messages emerge from them.
   observers_.end_turn({.batch = batches_.newest()});
-  sidecar_links_.refresh_checkpoints(leadership_.transferring());
+  const bool hands_over = leadership_.transfer_holds_writes() && is_drained();
+  const bool more = sidecar_links_.refresh_checkpoints(hands_over);
   gates_.release();
   pub_sub_.end_turn();
   resume_waiting();
+  return more;
 }
 
 // --- the steps of the phases ---------------------------------------------------------------------

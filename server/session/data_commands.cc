@@ -94,6 +94,7 @@ void DataCommands::answer(Item& item, const Outcome& outcome, const CommandSpec&
   const uint16_t slot =
       context_.replica.gates().is_open(outcome.gate) ? 0 : command_slot(spec, args);
   if (!item.stopped()) return context_.replies.add(item.reply(), outcome, slot);
+  if (context_.sidecar && context_.sidecar->retries_script()) return;
   context_.replies.add_error(transient_error(spec, item.error()), outcome, slot);
 }
 

@@ -68,7 +68,7 @@ inline std::optional<Execution> Dispatcher::intercept(const Verdict& verdict, Ar
   if (context_.sidecar) [[unlikely]] {
     if (const auto handled = context_.sidecar->intercept(verdict, args)) return handled;
   } else if (spec.concerns_proxies()) [[unlikely]] {
-    return run_proxy_command(context_, transaction_.watches(), spec, args);
+    return run_proxy_command(context_, transaction_, spec, args);
   }
 
   // This node cannot run the command, or not yet.
@@ -143,7 +143,8 @@ std::optional<Execution> Dispatcher::await_subscribers(const CommandSpec& spec, 
     return context_.wait.begin(WaitReason::kWritable);
   SidecarLinks& links = context_.replica.sidecar_links();
   links.log_cutoffs();
-  if (!links.hides_counts()) return std::nullopt;
+  if (!links.hides_counts() || (!inspects && context_.sidecar->may_retry_script()))
+    return std::nullopt;
   if (!links.lacks_disk_space()) return context_.wait.begin(WaitReason::kSubscribers);
   // Read-only scripts must keep working on a full disk.
   if (!inspects) return std::nullopt;

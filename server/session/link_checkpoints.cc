@@ -7,7 +7,6 @@
 #include <vector>
 
 #include "base/parse_number.h"
-#include "base/pattern/glob.h"
 #include "base/wire.h"
 #include "server/command/pubsub/handlers.h"
 #include "server/replica/replica.h"
@@ -73,40 +72,49 @@ std::optional<LinkCheckpoint> LinkCheckpoint::decode(std::string_view bytes) {
 
 // --- restoring -----------------------------------------------------------------------------------
 
-bool LinkCheckpoints::restore(Args directive) {
+bool LinkCheckpoints::is_directive(Args args) {
+  return args[0] == sidecar::kResume || args[0] == sidecar::kResubscribe ||
+         args[0] == sidecar::kRewatch;
+}
+
+std::optional<Execution> LinkCheckpoints::restore(Args directive) {
+  const auto done_if = [](bool valid) {
+    return valid ? std::optional(Execution::kDone) : std::nullopt;
+  };
   if (directive[0] == sidecar::kResume && directive.size() == 2) {
     previous_ = LinkCheckpoint::decode(directive[1]);
-    return is_resuming();
+    return done_if(is_resuming());
   }
-  if (!is_resuming()) return false;
+  if (!is_resuming()) return std::nullopt;
   if (directive[0] == sidecar::kResubscribe)
-    return directive.size() == 3 && resubscribe(directive.subspan(1));
+    return done_if(directive.size() == 3 && resubscribe(directive.subspan(1)));
   uint32_t database = 0;
-  if (directive.size() != 4 || !parse_number(directive[1], database)) return false;
+  if (directive.size() != 4 || !parse_number(directive[1], database)) return std::nullopt;
   if (database < context_.replica.state().database_count() &&
-      permits(std::array<std::string_view, 2>{"WATCH", directive[3]})) {
-    watches_.add({database, directive[3]}, directive[2] == "1");
-    context_.client.watched = watches_.size();
-  } else {
-    watches_.set_broken();
-  }
-  return true;
+      admit(std::array<std::string_view, 2>{"WATCH", directive[3]}).error.empty())
+    return transaction_.resume_watch({database, directive[3]}, directive[2] == "1");
+  watches_.set_broken();
+  return Execution::kDone;
 }
 
-bool LinkCheckpoints::permits(Args args) const {
-  const CommandSpec& spec = *CommandTable::instance().resolve(args);
-  return context_.client.authenticated &&
-         !context_.replica.access().check(context_.client.login, spec, args);
+// The command first ran before any MULTI or subscription that this link has already restored, so
+// only the login is taken from the connection.
+Verdict LinkCheckpoints::admit(Args command) const {
+  ClientState original;
+  original.login = context_.client.login;
+  original.authenticated = context_.client.authenticated;
+  original.standalone = context_.client.standalone;
+  return Admission(context_.replica).admit(original, command);
 }
 
-bool LinkCheckpoints::resubscribe(Args args) {
-  const auto& commands = sidecar::kSubscribeCommands;
-  const auto* command = std::ranges::find(commands, args[0]);
-  if (command == commands.end() || !permits(args)) return false;
-  const auto kind = static_cast<ChannelKind>(command - commands.begin());
-  if (kind == ChannelKind::kPattern && !Glob::compile(args[1])) return false;
-  context_.replica.pub_sub().subscriptions().add(*context_.client.subscriber, kind, args[1]);
-  return true;
+bool LinkCheckpoints::resubscribe(Args command) {
+  if (std::ranges::count(sidecar::kSubscribeCommands, command[0]) == 0) return false;
+  const Verdict verdict = admit(command);
+  // A long script does not end existing subscriptions.
+  if (!verdict.error.empty() && !verdict.error.starts_with("BUSY ")) return false;
+  resp::ReplyBuffer reply;
+  return context_.run_local_handler(*verdict.spec, command, reply) &&
+         !reply.front().starts_with('-');
 }
 
 bool LinkCheckpoints::start(uint64_t features, bool was_watching) {
@@ -128,10 +136,8 @@ bool LinkCheckpoints::start(uint64_t features, bool was_watching) {
     complete = !subscribes() || (known && send_missed_messages(*from));
     if (complete) push_checkpoint();
   });
-  if (complete && subscribes() && !stopped_) {
-    replica.sidecar_links().subscriber_arrived(id_);
-    replica.sidecar_links().subscriber_resumed();
-  }
+  if (subscribes()) replica.sidecar_links().proxy_progressed(id_.first);
+  if (complete && subscribes() && !stopped_) replica.sidecar_links().subscriber_arrived(id_);
   return complete;
 }
 

@@ -12,8 +12,8 @@
 #include "resp/sidecar_protocol.h"
 #include "server/replica/execute/sidecar_links.h"
 #include "server/replica/observers/local_delivery.h"
-#include "server/replica/observers/watch_table.h"
 #include "server/session/session_context.h"
+#include "server/session/transaction.h"
 
 namespace raftkv::server {
 
@@ -33,13 +33,15 @@ struct LinkCheckpoint {
 
 class LinkCheckpoints final : private DeliveryObserver {
  public:
-  LinkCheckpoints(SessionContext& context, Watches& watches, LinkId id, raft::Term term)
-      : context_(context), watches_(watches), id_(id), term_(term) {}
+  LinkCheckpoints(SessionContext& context, Transaction& transaction, LinkId id, raft::Term term)
+      : context_(context), transaction_(transaction), id_(id), term_(term) {}
 
   // --- restoring the previous link's state
 
-  // Follows RESUME, RESUBSCRIBE or REWATCH. False if it is malformed, or the ACL denies it.
-  bool restore(Args directive);
+  // True for RESUME, RESUBSCRIBE and REWATCH.
+  static bool is_directive(Args args);
+  // Follows such a directive. Returns nothing if it is malformed, or its subscription is refused.
+  std::optional<Execution> restore(Args directive);
   // True between RESUME and start(), which both need a leader that has applied its log.
   bool is_resuming() const { return previous_.has_value(); }
   // Sends the missed messages, and breaks the watch unless its keys are unchanged. False if the
@@ -64,8 +66,8 @@ class LinkCheckpoints final : private DeliveryObserver {
  private:
   enum class Change : uint8_t { kNone, kSubscriptions, kWatches };
 
-  bool permits(Args args) const;
-  bool resubscribe(Args args);
+  Verdict admit(Args command) const;
+  bool resubscribe(Args command);
   bool send_missed_messages(const LinkCheckpoint& from);
   void on_delivered(bool logged) override;
   bool subscribes() const;
@@ -73,7 +75,8 @@ class LinkCheckpoints final : private DeliveryObserver {
   void push_checkpoint();
 
   SessionContext& context_;
-  Watches& watches_;
+  Transaction& transaction_;
+  Watches& watches_ = transaction_.watches();
   const LinkId id_;
   const raft::Term term_;
   std::optional<LinkCheckpoint> previous_;

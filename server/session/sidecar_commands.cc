@@ -104,10 +104,10 @@ Execution renew_proxy(SessionContext& context, const CommandSpec& spec, const Pr
 
 // The numbers are the term, the connection, and its first request without a reply. The session is 0
 // if no request is in doubt.
-Execution attach_proxy(SessionContext& context, Watches& watches, const ProxyCall& call) {
+Execution attach_proxy(SessionContext& context, Transaction& transaction, const ProxyCall& call) {
   Replica& replica = context.replica;
   const uint64_t connection = call.numbers[1];
-  context.sidecar = std::make_shared<SidecarLink>(context, watches, call.key, connection);
+  context.sidecar = std::make_shared<SidecarLink>(context, transaction, call.key, connection);
   const std::string attached = sidecar::encode_frame(sidecar::FrameKind::kAttached, "",
                                                      context.client.authenticated ? 0 : 1);
   if (call.session == 0) {
@@ -127,8 +127,8 @@ Execution attach_proxy(SessionContext& context, Watches& watches, const ProxyCal
 
 }  // namespace
 
-Execution run_proxy_command(SessionContext& context, Watches& watches, const CommandSpec& spec,
-                            Args args) {
+Execution run_proxy_command(SessionContext& context, Transaction& transaction,
+                            const CommandSpec& spec, Args args) {
   Replica& replica = context.replica;
   if (!context.replies.drained()) return context.wait.begin(WaitReason::kDrained);
   context.wait.end();
@@ -153,7 +153,7 @@ Execution run_proxy_command(SessionContext& context, Watches& watches, const Com
     if (Admission(replica).busy()) return context.refuse("TRYAGAIN a script is running", &spec);
     return context.wait.begin(WaitReason::kWritable);
   }
-  return attaches ? attach_proxy(context, watches, *call) : renew_proxy(context, spec, *call);
+  return attaches ? attach_proxy(context, transaction, *call) : renew_proxy(context, spec, *call);
 }
 
 }  // namespace raftkv::server

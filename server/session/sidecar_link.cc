@@ -79,13 +79,14 @@ size_t abandoned_receipt_bytes(const OnceTable& table, uint64_t now_us) {
 
 }  // namespace
 
-SidecarLink::SidecarLink(SessionContext& context, Watches& watches, uint64_t key,
+SidecarLink::SidecarLink(SessionContext& context, Transaction& transaction, uint64_t key,
                          uint64_t connection)
     : context_(context),
-      watches_(watches),
+      watches_(transaction.watches()),
       key_(key),
       connection_(connection),
-      term_(context.replica.consensus().term()) {
+      term_(context.replica.consensus().term()),
+      checkpoints_(context, transaction, {key, connection}, term_) {
   context.replica.sidecar_links().attach({key, connection}, *this);
   context.replies.set_framer(*this);
   context.requester.receipts = this;
@@ -122,6 +123,7 @@ std::optional<Execution> SidecarLink::begin_request(Args args) {
     if (replica.is_leader()) return context_.wait.begin(WaitReason::kWritable);
     context_.close_unanswered();
   } else if (announced_ == 0) {
+    if (LinkCheckpoints::is_directive(args)) return restore(args);
     if (!follow_directive(args)) context_.close_unanswered();
   } else if (mode_ == Mode::kIgnoring || mode_ == Mode::kRefused) {
     --announced_;
@@ -137,17 +139,23 @@ Execution SidecarLink::end_request(Execution execution) {
     context_.replies.add_text("");
   }
   executing_ = false;
-  if (execution == Execution::kDone) --announced_;
+  if (execution != Execution::kDone) return execution;
+  --announced_;
+  may_retry_script_ = false;
+  if (std::exchange(retries_script_, false)) request_resend();
   return execution;
+}
+
+Execution SidecarLink::restore(Args directive) {
+  if (mode_ == Mode::kRefused) return Execution::kDone;
+  if (mode_ != Mode::kReplaying) return context_.close_unanswered();
+  const std::optional<Execution> execution = checkpoints_.restore(directive);
+  if (!execution) mode_ = Mode::kRefused;
+  return execution.value_or(Execution::kDone);
 }
 
 // False if the directive is malformed, or not allowed now.
 bool SidecarLink::follow_directive(Args args) {
-  if (args[0] == sidecar::kResume || args[0] == sidecar::kResubscribe ||
-      args[0] == sidecar::kRewatch) {
-    if (mode_ == Mode::kReplaying && !checkpoints_.restore(args)) mode_ = Mode::kRefused;
-    return mode_ == Mode::kReplaying || mode_ == Mode::kRefused;
-  }
   std::array<uint64_t, 4> numbers{};
   for (size_t i = 1; i < args.size(); ++i) {
     if (i > numbers.size() || !parse_number(args[i], numbers[i - 1]) || numbers[i - 1] > INT64_MAX)
@@ -224,14 +232,29 @@ std::optional<Execution> SidecarLink::intercept(const Verdict& verdict, Args arg
   const bool is_exec = (spec.flags & kEndsMulti) != 0;
   if (is_exec && logs_messages() && context_.multi.any(is_publish))
     context_.multi.add_needs(kNeedsData | kNeedsLoaded | kNeedsDisk);
+  // CLIENT CACHING and CLIENT REPLY SKIP would apply only to the first attempt.
+  may_retry_script_ = spec.runs_script() && logs_messages() && !scripts_count_subscribers_ &&
+                      !context_.client.caching_requested &&
+                      context_.client.reply_mode != ReplyMode::kSkipNext;
   const Needs needs = is_exec ? context_.multi.needs() : verdict.needs;
   const bool writes = (needs & kNeedsDisk) != 0 || (is_publish(spec) && logs_messages());
   if (!writes || acknowledged_ + window_.size() == next_) return std::nullopt;
   // The write cannot simply wait, because the acknowledgement would arrive behind it.
+  request_resend();
+  return Execution::kDone;
+}
+
+void SidecarLink::request_resend() {
   mode_ = Mode::kIgnoring;
   context_.wait.end();
   context_.replies.add_frames(sidecar::encode_frame(FrameKind::kResend));
-  return Execution::kDone;
+}
+
+bool SidecarLink::may_count_subscribers() {
+  const SidecarLinks& links = context_.replica.sidecar_links();
+  if (!may_retry_script_ || !links.hides_counts() || links.lacks_disk_space()) return true;
+  retries_script_ = scripts_count_subscribers_ = true;
+  return false;
 }
 
 void SidecarLink::on_blocked(BlockedCommand& command, Gate gate) {

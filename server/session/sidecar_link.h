@@ -8,9 +8,9 @@
 #include <string>
 #include <vector>
 
-#include "server/replica/observers/watch_table.h"
 #include "server/session/link_checkpoints.h"
 #include "server/session/session_context.h"
+#include "server/session/transaction.h"
 
 namespace raftkv::server {
 
@@ -19,7 +19,7 @@ class BlockedCommand;
 class SidecarLink final : private ReplyFramer, private ReceiptWriter, private AttachedLink {
  public:
   // Takes over the session's output. `key` identifies the proxy, which has chosen `connection`.
-  SidecarLink(SessionContext& context, Watches& watches, uint64_t key, uint64_t connection);
+  SidecarLink(SessionContext& context, Transaction& transaction, uint64_t key, uint64_t connection);
   SidecarLink(const SidecarLink&) = delete;
   SidecarLink& operator=(const SidecarLink&) = delete;
   // Call this when the session closes. A paused script may still log its receipt afterwards.
@@ -36,6 +36,11 @@ class SidecarLink final : private ReplyFramer, private ReceiptWriter, private At
   void on_protocol_error(std::string_view error);
 
   bool logs_messages() const override;
+  // True if the current command is a script that may start while subscriber counts are hidden. If
+  // it then publishes or counts, it is rolled back, and the proxy resends it.
+  bool may_retry_script() const { return may_retry_script_; }
+  // True if that has happened, so the command must not be answered.
+  bool retries_script() const { return retries_script_; }
   LinkCheckpoints& checkpoints() { return checkpoints_; }
   size_t memory() const;
 
@@ -48,12 +53,15 @@ class SidecarLink final : private ReplyFramer, private ReceiptWriter, private At
 
   void fence() override { context_.client.subscriber->disconnect(); }
   void refresh_checkpoint() override { checkpoints_.refresh(); }
+  Execution restore(Args directive);
   bool follow_directive(Args args);
+  void request_resend();
   void start(uint64_t number, uint64_t status, uint64_t blocked_ms, uint64_t features);
   void acknowledge(uint64_t number);
   std::optional<std::string> frame_reply(const resp::ReplyBuffer& reply, bool silent,
                                          Gate gate) override;
   void check_replayed(std::string_view reply);
+  bool may_count_subscribers() override;
   void write_receipt(Item& item) override;
   std::string reply_for_receipt(Item& item) const;
   bool stays_in_multi() const;
@@ -63,17 +71,20 @@ class SidecarLink final : private ReplyFramer, private ReceiptWriter, private At
   size_t window_bytes_max() const;
 
   SessionContext& context_;
-  Watches& watches_;
+  const Watches& watches_;
   const uint64_t key_;
   const uint64_t connection_;
   const uint64_t term_;
-  LinkCheckpoints checkpoints_{context_, watches_, {key_, connection_}, term_};
+  LinkCheckpoints checkpoints_;
   uint64_t session_ = 0;
 
   Mode mode_ = Mode::kReplaying;
   uint64_t announced_ = 0;  // requests that come before the next directive
   bool executing_ = false;  // between begin_request() and end_request()
   uint64_t blocked_ms_ = 0;
+  bool may_retry_script_ = false;
+  bool retries_script_ = false;
+  bool scripts_count_subscribers_ = false;  // one was retried, so later ones wait before they start
 
   uint64_t next_ = 0;          // the number of the request whose reply comes next
   uint64_t acknowledged_ = 0;  // the proxy has the replies below this
@@ -91,7 +102,7 @@ class SidecarLink final : private ReplyFramer, private ReceiptWriter, private At
 };
 
 // Executes the subcommands of RAFT.PROXY.
-Execution run_proxy_command(SessionContext& context, Watches& watches, const CommandSpec& spec,
-                            Args args);
+Execution run_proxy_command(SessionContext& context, Transaction& transaction,
+                            const CommandSpec& spec, Args args);
 
 }  // namespace raftkv::server

@@ -256,53 +256,69 @@ void Transaction::answer_exec(Item& item, const Outcome& outcome, const CommandS
 
 // --- WATCH ---------------------------------------------------------------------------------------
 
+// False while a script is paused: it has already decided which of its changes concern a watch.
+bool Transaction::observes_changes() const {
+  const Executor& executor = context_.replica.executor();
+  return executor.idle() && executor.is_ready_leader();
+}
+
+// WATCH is allowed during a long script or a load, and while writes cannot commit. What those will
+// change is unknown, so the watch then counts as broken, and EXEC will fail.
+bool Transaction::must_wait_to_watch() const {
+  Replica& replica = context_.replica;
+  return !observes_changes() && !Admission(replica).busy() && !replica.executor().may_read() &&
+         !replica.dataset().loading();
+}
+
+// The only way to watch keys. Returns false if add() has exceeded the client's memory limit.
+template <typename Add>
+bool Transaction::add_watches(Add add) {
+  const bool fits = context_.within_memory_limit(add);
+  if (!fits) watches_.clear();
+  // A client that ignores an error must not commit a transaction without its watches.
+  if (!fits || !observes_changes()) watches_.set_broken();
+  context_.client.watched = watches_.size();
+  return fits;
+}
+
 // Writes that were executed before WATCH do not count as changes. So the reply waits until those of
 // its keys are committed: then every later read sees them, on whichever connection or node it runs.
 Execution Transaction::watch(const CommandSpec& spec, Args args) {
-  ClientState& client = context_.client;
-  if (context_.multi.active()) {
-    context_.begin_session_command(spec);
-    return context_.fail(spec, "ERR WATCH inside MULTI is not allowed");
-  }
-  Executor& executor = context_.replica.executor();
+  const bool nested = context_.multi.active();
+  if (!nested && must_wait_to_watch()) return context_.wait.begin(WaitReason::kReadable);
+  context_.begin_session_command(spec);
+  if (nested) return context_.fail(spec, "ERR WATCH inside MULTI is not allowed");
   const Args keys = args.subspan(1);
   bool fits = false;
   const auto watch_keys = [&](auto exists) {
-    fits = context_.within_memory_limit([&] {
-      for (const std::string_view key : keys) {
-        watches_.add({client.database, key}, exists(DatabaseKeyView{client.database, key}));
+    fits = add_watches([&] {
+      for (const std::string_view name : keys) {
+        const DatabaseKeyView key{context_.client.database, name};
+        watches_.add(key, exists(key));
       }
     });
   };
-  if (executor.idle() && executor.is_ready_leader()) {
-    context_.begin_session_command(spec);
-    executor.execute(
+  Gate gate;
+  if (observes_changes()) {
+    context_.replica.executor().execute(
         context_.requester, {View::Kind::kExecuted},
         [&](Item& item) { watch_keys([&](const auto& key) { return item.exists(key); }); },
         [&](Item&, const Outcome& outcome) {
-          if (!fits) return;
-          // The reply to WATCH needs no ReadIndex round, because EXEC fails on a deposed leader
-          // anyway.
-          const Gate gate{outcome.gate.batch, context_.requester.last_gate.round};
-          context_.replies.add_text("+OK\r\n", {gate}, key_slot(keys.front()));
+          // The reply needs no ReadIndex round, because EXEC fails on a deposed leader anyway.
+          gate = {outcome.gate.batch, context_.requester.last_gate.round};
         });
-  } else if (Admission(context_.replica).busy() || executor.may_read() ||
-             context_.replica.dataset().loading()) {
-    // WATCH is allowed during a long script or a load, and while writes can't commit. What those
-    // will change is unknown, so the watch counts as broken, and EXEC will fail.
-    context_.begin_session_command(spec);
-    watch_keys([](const auto&) { return false; });
-    watches_.set_broken();
-    if (fits) context_.answer_ok();
   } else {
-    return context_.wait.begin(WaitReason::kReadable);
+    watch_keys([](const auto&) { return false; });
   }
-  client.watched = watches_.size();
-  if (fits) return Execution::kDone;
-  // A client that ignores the error must not commit a transaction without its watches.
-  clear_watches();
-  watches_.set_broken();
-  return context_.fail(spec, kClientMemoryError);
+  if (!fits) return context_.fail(spec, kClientMemoryError);
+  context_.replies.add_text("+OK\r\n", {gate}, key_slot(keys.front()));
+  return Execution::kDone;
+}
+
+Execution Transaction::resume_watch(const DatabaseKeyView& key, bool existed) {
+  if (must_wait_to_watch()) return context_.wait.begin(WaitReason::kReadable);
+  add_watches([&] { watches_.add(key, existed); });
+  return Execution::kDone;
 }
 
 Execution Transaction::unwatch(const CommandSpec& spec) {

@@ -21,6 +21,9 @@ class Transaction {
   Execution exec(const CommandSpec& spec, Args args);
   Execution watch(const CommandSpec& spec, Args args);
   Execution unwatch(const CommandSpec& spec);
+  // Like watch(), for a key that the previous link of a sidecar proxy watched. `existed`: at the
+  // original WATCH. There is no reply; on failure, the watch is broken.
+  Execution resume_watch(const DatabaseKeyView& key, bool existed);
 
   // Queues an admitted command after MULTI.
   Execution queue(const Verdict& verdict, Args args);
@@ -41,6 +44,10 @@ class Transaction {
   }
 
  private:
+  bool observes_changes() const;
+  bool must_wait_to_watch() const;
+  template <typename Add>
+  bool add_watches(Add add);
   Execution fail_exec(std::string_view error, const CommandSpec& spec, Args args);
   void show_exec_to_monitors(const CommandSpec& spec, Args args);
   void run_queued(Item& item, Args exec);

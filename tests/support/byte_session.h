@@ -33,7 +33,10 @@ class ByteSession final : public server::SessionOwner {
   bool can_resume() const { return may_resume_; }
   bool finished() const { return session_->finished(); }
 
+  size_t allowance = SIZE_MAX;
+
  private:
+  size_t memory_allowance() const override { return allowance; }
   void output_ready() override {}
   void may_resume() override { may_resume_ = true; }
 

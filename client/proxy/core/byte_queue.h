@@ -4,6 +4,8 @@
 #include <string>
 #include <string_view>
 
+#include "base/check.h"
+
 namespace raftkv::client::proxy {
 
 class ByteQueue {
@@ -19,6 +21,7 @@ class ByteQueue {
   void append(std::string_view bytes) { bytes_ += bytes; }
   void clear() { consume(size()); }
   void consume(size_t count) {
+    RAFTKV_CHECK(count <= size(), "more bytes were consumed than the queue holds");
     consumed_ += count;
     if (consumed_ < size()) return;
     bytes_.erase(0, consumed_);

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/ascii.h"
+#include "base/check.h"
 
 namespace raftkv::client::proxy {
 
@@ -64,6 +65,22 @@ void ProxiedConnection::advance() {
   check_timeout();
   finish_if_done();
   if (link_ == Link::kServing) send_requests();
+  check_invariants();
+}
+
+void ProxiedConnection::check_invariants() const {
+  RAFTKV_CHECK(in_doubt_ <= requests_.size(), "a request was sent, but cannot be resent");
+  RAFTKV_CHECK(requests_.size() <= kPipelineMax, "the pipeline exceeds its limit");
+  RAFTKV_CHECK(pipeline_max_ != 0 && pipeline_max_ <= kPipelineMax, "the send window is invalid");
+  RAFTKV_CHECK(requests_.empty() == (request_bytes_ == 0), "the request bytes are miscounted");
+  RAFTKV_CHECK(!blocked_since_ms_ || !requests_.empty(), "an answered request is still blocked");
+  RAFTKV_CHECK(transaction_.count == 0 || has(sidecar::kInMulti),
+               "the next link would replay a transaction that has ended");
+  RAFTKV_CHECK(has_link() || (from_leader.empty() && to_leader.empty()),
+               "the next link would inherit bytes of the previous one");
+  RAFTKV_CHECK(!finished_ || !has_link(), "a finished connection could still execute requests");
+  RAFTKV_CHECK(finished_ || has_link() || in_doubt_ != 0 || !is_pinned(),
+               "a connection stays open although no link can restore its state");
 }
 
 // --- the link ------------------------------------------------------------------------------------
@@ -86,6 +103,12 @@ bool ProxiedConnection::wants_link() const {
          (begins || !requests_.empty() || has(sidecar::kCaching) || resumable_.has_checkpoint());
 }
 
+LinkPriority ProxiedConnection::link_priority() const {
+  if (first_number_ == 0 || (!requests_.empty() && !blocked_since_ms_))
+    return LinkPriority::kRequest;
+  return resumable_.subscribes() ? LinkPriority::kSubscriber : LinkPriority::kOther;
+}
+
 bool ProxiedConnection::awaits_resumption() const {
   return !finished_ && resumable_.subscribes() &&
          (resumable_.is_suspended() || route_.epoch != context_.route.epoch);
@@ -97,6 +120,7 @@ bool ProxiedConnection::is_pinned() const {
 }
 
 void ProxiedConnection::open_link() {
+  RAFTKV_CHECK(!has_link() && !finished_, "a link was opened for a connection that needs none");
   link_ = Link::kAttaching;
   to_leader.append(context_.login);
   to_leader.append(sidecar::request_of("RAFT.PROXY", "ATTACH", context_.secret,
@@ -173,6 +197,7 @@ void ProxiedConnection::on_frame(const sidecar::Frame& frame) {
       context_.counters.resent += std::exchange(in_doubt_, 0);
       return;
     case FrameKind::kAttached:
+      if (link_ != Link::kAttaching) break;
       needs_login_ = frame.detail != 0;
       return on_attached();
     case FrameKind::kForgotten:
@@ -268,6 +293,7 @@ void ProxiedConnection::read_client() {
 }
 
 void ProxiedConnection::send_requests() {
+  RAFTKV_CHECK(route_.epoch == context_.route.epoch, "a request would go to a former leader");
   const size_t end = std::min(requests_.size(), pipeline_max_);
   if (end <= in_doubt_) return;
   if (in_doubt_ == 0 || session_ == 0) session_ = route_.session;
@@ -277,6 +303,7 @@ void ProxiedConnection::send_requests() {
 }
 
 void ProxiedConnection::pop_request() {
+  RAFTKV_CHECK(!requests_.empty(), "a reply answers no request");
   request_bytes_ -= requests_.front().size();
   requests_.pop_front();
   ++first_number_;
@@ -391,8 +418,10 @@ bool ProxiedConnection::reads_client() const {
 }
 
 // If a client sends without reading, one of its two buffers must grow. It is the smaller one.
+// A resumption is confirmed even for a client that does not read, because publishers wait for it.
 bool ProxiedConnection::reads_leader() const {
-  return !is_backlogged() || to_client.size() < from_client.size() || link_ == Link::kAttaching;
+  return !is_backlogged() || to_client.size() < from_client.size() || link_ == Link::kAttaching ||
+         awaits_resumption();
 }
 
 size_t ProxiedConnection::memory() const {

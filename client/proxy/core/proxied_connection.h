@@ -9,6 +9,7 @@
 #include <string>
 
 #include "client/proxy/core/byte_queue.h"
+#include "client/proxy/core/link_scheduler.h"
 #include "client/proxy/core/resumable_state.h"
 #include "resp/request_parser.h"
 #include "resp/sidecar_protocol.h"
@@ -79,6 +80,7 @@ class ProxiedConnection {
 
   // If true, the owner connects to the leader of the route, and calls open_link().
   bool wants_link() const;
+  LinkPriority link_priority() const;
   void open_link();
   // When this turns false, the owner must close the link's socket before it opens the next one.
   bool has_link() const { return link_ != Link::kNone; }
@@ -102,6 +104,7 @@ class ProxiedConnection {
   };
   static constexpr size_t kPipelineMax = 512;
 
+  void check_invariants() const;
   void follow_route();
   void read_leader();
   void on_attach_error(std::string_view error);

@@ -1,9 +1,11 @@
 #include "client/proxy/core/resumable_state.h"
 
+#include <algorithm>
 #include <span>
 #include <utility>
 
 #include "base/ascii.h"
+#include "base/check.h"
 #include "resp/request_parser.h"
 
 namespace raftkv::client::proxy {
@@ -25,6 +27,7 @@ size_t memory_of_name(std::string_view name) {
 void ResumableState::on_frame(const sidecar::Frame& frame, ByteQueue& to_client) {
   if (frame.kind == FrameKind::kMessage) {
     messages_.append(frame.body);
+    suspended_ = false;
   } else if (frame.kind == FrameKind::kSubscribed) {
     announced_.subscriptions = true;
   } else if (frame.kind == FrameKind::kWatched) {
@@ -69,6 +72,8 @@ void ResumableState::change_subscriptions(std::string_view request) {
       for (const std::string& name : std::exchange(names, {})) name_bytes_ -= memory_of_name(name);
     }
   }
+  RAFTKV_CHECK(subscribes() != std::ranges::all_of(names_, &std::set<std::string>::empty),
+               "the subscriptions are miscounted");
 }
 
 void ResumableState::on_link_lost() {
@@ -78,6 +83,8 @@ void ResumableState::on_link_lost() {
 }
 
 void ResumableState::resume(ByteQueue& to_leader) const {
+  RAFTKV_CHECK(messages_.empty(), "a message of the previous link would arrive twice");
+  RAFTKV_CHECK(has_checkpoint() || !subscribes(), "a subscriber would silently miss messages");
   if (!has_checkpoint()) return;
   to_leader.append(sidecar::request_of(sidecar::kResume, checkpoint_));
   for (size_t kind = 0; kind < names_.size(); ++kind) {

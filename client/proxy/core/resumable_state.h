@@ -27,7 +27,7 @@ class ResumableState {
 
   bool subscribes() const { return name_bytes_ != 0; }
   bool has_checkpoint() const { return !checkpoint_.empty(); }
-  // True from the loss of a link until the next link has sent a checkpoint.
+  // True from the loss of a link until the next link has sent a message or a checkpoint.
   bool is_suspended() const { return suspended_ && has_checkpoint(); }
   size_t memory() const;
 

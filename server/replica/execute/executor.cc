@@ -125,6 +125,7 @@ Outcome Executor::end() {
     if (item_.flush()) batches_.begin_flush(*item_.flush(), item_.savepoint());
     outcome.gate.batch = batches_.add(item_.replay_inputs(), item_.records(), item_.savepoint(),
                                       requester_ != nullptr ? &requester_->writer : nullptr);
+    if (item_.logged_message()) batches_.mark_message();
   } else if (item_.timed_out()) {
     // The error shows no data, so it waits for nothing. If this node has lost its leadership
     // meanwhile, a redirect would take its place, and the next leader would get the command.

@@ -64,6 +64,7 @@ void Item::begin(Requester* requester, const View& view) {
   }
   memory_class_ = MemoryClass::kSlack;
   used_data_ = saw_uncommitted_expiry_ = is_import_batch_ = timed_out_ = mandatory_ = false;
+  logged_message_ = false;
   published_bytes_ = dependency_ = 0;
   flush_.reset();
   changes_.begin_item();
@@ -333,6 +334,7 @@ size_t Item::publish(Publication publication) {
   const size_t limit = consensus_.options().command_bytes_max;
   published_bytes_ += publication.channel.size() + publication.message.size();
   if (published_bytes_ > limit) stop(entry_too_large_error(limit));
+  before_counting_subscribers();
   const size_t receivers = pub_sub_.subscriptions().subscribers_of(publication);
   if (may_write_ && requester_->receipts != nullptr && requester_->receipts->logs_messages()) {
     log_message(std::move(publication));
@@ -354,6 +356,7 @@ void Item::log_message(Publication publication) {
   // Every logged item must have a place in the undo log.
   state_.databases().undo().add([] {}, 0);
   observers_.defer_message(std::move(publication));
+  logged_message_ = true;
 }
 
 void Item::log_cutoff(const SubscriberCutoff& cutoff) {
@@ -362,7 +365,13 @@ void Item::log_cutoff(const SubscriberCutoff& cutoff) {
   observers_.defer_cutoff(cutoff);
 }
 
+void Item::before_counting_subscribers() {
+  if (requester_->receipts != nullptr && !requester_->receipts->may_count_subscribers())
+    stop("TRYAGAIN subscribers are still being resumed");
+}
+
 void Item::depend_on_subscribers() {
+  before_counting_subscribers();
   if (view_ == View::Kind::kExecuted && observers_.history().active()) depend_on_all();
 }
 

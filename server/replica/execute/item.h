@@ -43,6 +43,8 @@ class ReceiptWriter {
   virtual void write_receipt(Item& item) = 0;
   // True if the client's published messages go through the log instead of the bus.
   virtual bool logs_messages() const = 0;
+  // Called before the item reveals a subscriber count. False: the item must stop and run again.
+  virtual bool may_count_subscribers() = 0;
 
  protected:
   ~ReceiptWriter() = default;
@@ -172,6 +174,7 @@ class Item {
   }
   bool may_write() const { return may_write_; }
   bool wrote() const { return !records_.empty(); }
+  bool logged_message() const { return logged_message_; }
 
   // --- for the executor
 
@@ -233,6 +236,7 @@ class Item {
   void on_result(RunResult result, const CommandSpec& spec, Args args);
   void stop_at_ceiling();
   void log_message(Publication publication);
+  void before_counting_subscribers();
   void add_record(Args args, uint32_t database, std::string_view pattern_results);
 
   const Consensus& consensus_;
@@ -259,6 +263,7 @@ class Item {
   std::string records_;
   std::optional<Flush> flush_;
   size_t published_bytes_ = 0;
+  bool logged_message_ = false;
   std::string error_;
   bool timed_out_ = false;
   bool used_data_ = false;

@@ -1,14 +1,17 @@
 #include "server/replica/execute/sidecar_links.h"
 
 #include <algorithm>
+#include <functional>
+
+#include "resp/sidecar_protocol.h"
 
 namespace raftkv::server {
 
 namespace {
 
 constexpr uint64_t kResumptionGraceUsMin = 1'000'000;
-constexpr uint64_t kResumptionGracePeriodsMax = 5;
 constexpr uint64_t kCheckpointRefreshUs = 1'000'000;
+constexpr size_t kRefreshesPerTurn = 64;  // each one costs a system call
 // While nothing can be logged, more cutoffs than this are merged into one.
 constexpr size_t kPendingCutoffsMax = 65'536;
 constexpr LinkId kEverySubscriber{0, 1};
@@ -31,17 +34,25 @@ void SidecarLinks::fence(LinkId id) {
 }
 
 // A checkpoint must stay within the history of the next leader, which may have just restarted.
-void SidecarLinks::refresh_checkpoints(bool urgent) {
-  if (links_.empty() || !executor_.is_ready_leader() || !executor_.idle() ||
-      refreshed_index_ == state_.applied_index())
-    return;
-  const uint64_t turnover = history_.turnover();
-  if (!urgent && turnover == refreshed_turnover_ && consensus_.monotonic_us() < refresh_at_us_)
-    return;
-  refreshed_index_ = state_.applied_index();
-  refreshed_turnover_ = turnover;
-  refresh_at_us_ = consensus_.monotonic_us() + kCheckpointRefreshUs;
-  for (const auto& [id, link] : links_) link->refresh_checkpoint();
+bool SidecarLinks::refresh_checkpoints(bool last) {
+  if (links_.empty() || !executor_.is_ready_leader() || !executor_.idle()) return false;
+  if (refreshed_index_ != state_.applied_index() &&
+      (last || history_.turnover() != refreshed_turnover_ ||
+       consensus_.monotonic_us() >= refresh_at_us_)) {
+    refreshed_index_ = state_.applied_index();
+    refreshed_turnover_ = history_.turnover();
+    refresh_at_us_ = consensus_.monotonic_us() + kCheckpointRefreshUs;
+    refresh_.request();
+  }
+  do {
+    refresh_.advance(links_, kRefreshesPerTurn, std::mem_fn(&AttachedLink::refresh_checkpoint));
+  } while (last && refresh_.has_work());
+  return refresh_.has_work();
+}
+
+void SidecarLinks::stop() {
+  refresh_checkpoints(/*last=*/true);
+  stopped_ = true;
 }
 
 // --- the grace period ----------------------------------------------------------------------------
@@ -56,27 +67,33 @@ uint64_t SidecarLinks::grace_us() const {
 }
 
 bool SidecarLinks::in_grace_period() const {
-  return ready_since_us_ && !awaited_proxies_.empty() &&
-         consensus_.monotonic_us() < grace_until_us_;
-}
-
-void SidecarLinks::subscriber_resumed() {
-  if (!in_grace_period()) return;
-  grace_until_us_ = std::min(consensus_.monotonic_us() + grace_us(),
-                             *ready_since_us_ + kResumptionGracePeriodsMax * grace_us());
+  return ready_since_us_ && consensus_.monotonic_us() < grace_until_us_;
 }
 
 void SidecarLinks::begin_grace_period() {
   if (ready_since_us_) return;
   ready_since_us_ = consensus_.monotonic_us();
-  grace_until_us_ = *ready_since_us_ + grace_us();
+  grace_until_us_ = 0;
   awaited_proxies_.clear();
-  for (const auto& [key, session] : state_.once().proxies()) awaited_proxies_.insert(key);
+  for (const auto& [key, session] : state_.once().proxies())
+    grace_until_us_ = awaited_proxies_[key] = *ready_since_us_ + grace_us();
+}
+
+void SidecarLinks::proxy_progressed(uint64_t key) {
+  const auto proxy = awaited_proxies_.find(key);
+  if (!in_grace_period() || proxy == awaited_proxies_.end()) return;
+  const raft::MonotonicUs limit_us = *ready_since_us_ + resp::sidecar::kGracePeriodMsMax * 1000;
+  proxy->second =
+      std::max(proxy->second, std::min(consensus_.monotonic_us() + grace_us(), limit_us));
+  grace_until_us_ = std::max(grace_until_us_, proxy->second);
 }
 
 void SidecarLinks::proxy_arrived(uint64_t key) {
   begin_grace_period();
-  awaited_proxies_.erase(key);
+  if (awaited_proxies_.erase(key) == 0) return;
+  grace_until_us_ = 0;
+  for (const auto& [other, until_us] : awaited_proxies_)
+    grace_until_us_ = std::max(grace_until_us_, until_us);
 }
 
 raft::MonotonicUs SidecarLinks::next_deadline() const {
@@ -99,7 +116,7 @@ bool SidecarLinks::hides_counts() const {
 }
 
 void SidecarLinks::log_cutoffs() {
-  if (cutoffs_.empty()) return;
+  if (cutoffs_.empty() || stopped_) return;
   if (cutoffs_.size() > kPendingCutoffsMax) cutoffs_ = {{kEverySubscriber, 0}};
   // The rollback of stalled commits ends links, too. Their subscribers get a new grace period.
   if (!executor_.is_ready_leader()) return ready_since_us_.reset();

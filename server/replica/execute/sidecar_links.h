@@ -6,9 +6,9 @@
 #include <cstdint>
 #include <map>
 #include <optional>
-#include <set>
 #include <utility>
 
+#include "base/sweep.h"
 #include "raft/types.h"
 #include "server/replica/core/consensus.h"
 #include "server/replica/execute/executor.h"
@@ -49,8 +49,8 @@ class SidecarLinks final : private GatedOutput {
   // The connection's subscriptions have stopped or started to count on this leader.
   void subscriber_left(LinkId id) { cutoffs_[id] = 0; }
   void subscriber_arrived(LinkId id) { cutoffs_.erase(id); }
-  // Extends the grace period, because more subscribers may be on their way.
-  void subscriber_resumed();
+  // The proxy has presented a subscriber. Extends its grace period, because more may follow.
+  void proxy_progressed(uint64_t key);
   // The proxy has no more subscribers to resume. Requires Executor::is_ready_leader().
   void proxy_arrived(uint64_t key);
 
@@ -62,8 +62,12 @@ class SidecarLinks final : private GatedOutput {
   bool lacks_disk_space() const;
 
   void begin_leading();
-  // Call this after the commits of each turn. `urgent`: the leader is about to change.
-  void refresh_checkpoints(bool urgent);
+  // Call this after the commits of each turn. `last`: the links are about to end, so all of them
+  // are refreshed now. True if there is more to do at once.
+  bool refresh_checkpoints(bool last);
+  // Call this before a stopping node closes its clients' connections. As after a crash, the next
+  // leader decides which subscribers have left.
+  void stop();
   // On the monotonic clock.
   raft::MonotonicUs next_deadline() const;
 
@@ -85,9 +89,12 @@ class SidecarLinks final : private GatedOutput {
   // The uncommitted cutoffs with their batches; 0: not logged yet. LinkId{} stands for all
   // subscribers of earlier terms.
   std::map<LinkId, BatchNumber> cutoffs_;
-  std::set<uint64_t> awaited_proxies_;
+  // The end of each proxy's grace period, by its key.
+  std::map<uint64_t, raft::MonotonicUs> awaited_proxies_;
   std::optional<raft::MonotonicUs> ready_since_us_;  // in this term
-  raft::MonotonicUs grace_until_us_ = 0;
+  raft::MonotonicUs grace_until_us_ = 0;             // the latest of awaited_proxies_
+  bool stopped_ = false;
+  Sweep<LinkId> refresh_;
   raft::MonotonicUs refresh_at_us_ = 0;
   raft::Index refreshed_index_ = 0;
   uint64_t refreshed_turnover_ = 0;

@@ -28,6 +28,20 @@ EventHistory::EventHistory(const StateMachine& state, const Gates& gates, size_t
           maxmemory == 0 ? kMessageBytesMax
                          : std::clamp(maxmemory / 16, kHistoryMessageBytesMin, kMessageBytesMax)) {}
 
+void EventHistory::EntryEnds::add(raft::Index index, uint64_t count) {
+  if (count == last_count()) return;
+  if (ends_.size() == kHistoryEntriesMax) ends_.pop_front();
+  ends_.push_back({index, count});
+}
+
+std::optional<uint64_t> EventHistory::EntryEnds::count_after(raft::Index index, uint64_t further,
+                                                             uint64_t total) const {
+  const auto later = std::ranges::upper_bound(ends_, index, {}, &End::index);
+  if (later == ends_.begin()) return std::nullopt;
+  const uint64_t after_entry = total - std::prev(later)->count;
+  return further <= after_entry ? std::optional(after_entry - further) : std::nullopt;
+}
+
 // --- recording -----------------------------------------------------------------------------------
 
 EventHistory::BatchEnd& EventHistory::extend_batch() {
@@ -37,7 +51,7 @@ EventHistory::BatchEnd& EventHistory::extend_batch() {
   return uncommitted_.back();
 }
 
-void EventHistory::add_message(Message message) {
+void EventHistory::add_message(Message&& message) {
   const size_t bytes = bytes_in_history(messages_.emplace_back(std::move(message)));
   message_bytes_ += bytes;
   total_message_bytes_ += bytes;
@@ -47,10 +61,12 @@ void EventHistory::add_message(Message message) {
   extend_batch();
 }
 
-void EventHistory::add_change(size_t key_hash) {
-  if (changes_.size() == kChangesMax) changes_.pop_front();
-  changes_.push_back(key_hash);
-  ++total_.changes;
+void EventHistory::add_changes(std::span<const size_t> key_hashes) {
+  for (const size_t hash : key_hashes) {
+    if (changes_.size() == kChangesMax) changes_.pop_front();
+    changes_.push_back(hash);
+  }
+  total_.changes += key_hashes.size();
   extend_batch();
 }
 
@@ -74,22 +90,23 @@ void EventHistory::entry_applied(raft::Index index) {
   applied_ = index;
   for (; !uncommitted_.empty() && gates_.is_open({.batch = uncommitted_.front().batch});
        uncommitted_.pop_front()) {
-    if (entries_.size() == kHistoryEntriesMax) entries_.pop_front();
-    entries_.push_back({index, uncommitted_.front().counts});
+    message_ends_.add(index, uncommitted_.front().counts.messages);
+    change_ends_.add(index, uncommitted_.front().counts.changes);
     if (uncommitted_.front().swaps) last_swap_ = index;
   }
-  const bool uses_memory = entries_.size() > 1 || !unlogged_.empty();
+  const bool uses_memory =
+      message_ends_.has_events() || change_ends_.has_events() || !unlogged_.empty();
   if (uses_memory && !active() && uncommitted_.empty()) restart_after(index);
 }
 
 void EventHistory::roll_back() {
-  const Counts committed = entries_.back().counts;
-  for (; total_.messages > committed.messages && !messages_.empty(); --total_.messages) {
+  const Counts kept = committed();
+  for (; total_.messages > kept.messages && !messages_.empty(); --total_.messages) {
     message_bytes_ -= bytes_in_history(messages_.back());
     messages_.pop_back();
   }
-  changes_.resize(changes_.size() - std::min(changes_.size(), total_.changes - committed.changes));
-  total_ = committed;
+  changes_.resize(changes_.size() - std::min(changes_.size(), total_.changes - kept.changes));
+  total_ = kept;
   uncommitted_.clear();
 }
 
@@ -99,7 +116,8 @@ void EventHistory::restart_after(raft::Index index) {
   uncommitted_.clear();
   unlogged_.clear();
   message_bytes_ = unlogged_bytes_ = 0;
-  entries_.assign(1, {index, total_});
+  message_ends_.restart(index, total_.messages);
+  change_ends_.restart(index, total_.changes);
   applied_ = index;
 }
 
@@ -107,9 +125,9 @@ void EventHistory::restart_after(raft::Index index) {
 
 EventPosition EventHistory::position(BatchNumber batch) const {
   const auto later = std::ranges::upper_bound(uncommitted_, batch, {}, &BatchEnd::batch);
-  const Counts& committed = entries_.back().counts;
-  const Counts& end = later == uncommitted_.begin() ? committed : std::prev(later)->counts;
-  return {applied_, end.messages - committed.messages, end.changes - committed.changes};
+  const Counts base = committed();
+  const Counts& end = later == uncommitted_.begin() ? base : std::prev(later)->counts;
+  return {applied_, end.messages - base.messages, end.changes - base.changes};
 }
 
 uint64_t EventHistory::turnover() const {
@@ -117,33 +135,23 @@ uint64_t EventHistory::turnover() const {
          applied_ / (kHistoryEntriesMax / 8);
 }
 
-std::optional<EventHistory::Counts> EventHistory::count_since(const EventPosition& position) const {
-  const auto later = std::ranges::upper_bound(entries_, position.index, {}, &EntryEnd::index);
-  if (later == entries_.begin() || position.index > applied_) return std::nullopt;
-  const uint64_t messages = total_.messages - std::prev(later)->counts.messages;
-  const uint64_t changes = total_.changes - std::prev(later)->counts.changes;
-  if (position.messages > messages || position.changes > changes) return std::nullopt;
-  return Counts{messages - position.messages, changes - position.changes};
-}
-
 bool EventHistory::may_have_changed(const EventPosition& since,
                                     std::span<const DatabaseKeyView> keys) const {
-  const std::optional<Counts> count = count_since(since);
-  if (!count || count->changes > changes_.size()) return true;
+  const auto count = change_ends_.count_after(since.index, since.changes, total_.changes);
+  if (since.index > applied_ || !count || *count > changes_.size()) return true;
   if (since.index < last_swap_ || std::ranges::any_of(uncommitted_, &BatchEnd::swaps)) return true;
   std::vector<size_t> hashes(keys.size());
   std::ranges::transform(keys, hashes.begin(), DatabaseKeyHash());
   std::ranges::sort(hashes);
-  return std::any_of(changes_.end() - static_cast<ptrdiff_t>(count->changes), changes_.end(),
+  return std::any_of(changes_.end() - static_cast<ptrdiff_t>(*count), changes_.end(),
                      [&hashes](size_t hash) { return std::ranges::binary_search(hashes, hash); });
 }
 
 bool EventHistory::visit_messages(const EventPosition& since,
                                   const std::function<bool(const Message&)>& visit) const {
-  const std::optional<Counts> count = count_since(since);
-  if (!count || count->messages > messages_.size()) return false;
-  return std::all_of(messages_.end() - static_cast<ptrdiff_t>(count->messages), messages_.end(),
-                     visit);
+  const auto count = message_ends_.count_after(since.index, since.messages, total_.messages);
+  if (since.index > applied_ || !count || *count > messages_.size()) return false;
+  return std::all_of(messages_.end() - static_cast<ptrdiff_t>(*count), messages_.end(), visit);
 }
 
 bool EventHistory::visit_unlogged(const EventPosition& since,

@@ -49,8 +49,8 @@ class EventHistory {
 
   // --- recording; an event belongs to the batch of Gates::push_gate(), or to the replayed entry
 
-  void add_message(Message message);
-  void add_change(size_t key_hash);  // by DatabaseKeyHash
+  void add_message(Message&& message);
+  void add_changes(std::span<const size_t> key_hashes);  // by DatabaseKeyHash
   void add_swap_of_databases();
   // Remembers only the channel of a message that is not in the log.
   void add_unlogged(const Publication& publication);
@@ -84,9 +84,24 @@ class EventHistory {
     uint64_t messages = 0;
     uint64_t changes = 0;
   };
-  struct EntryEnd {
-    raft::Index index = 0;
-    Counts counts{};
+  // Where the recent entries end in one sequence. Each sequence has its own, so that a busy writer
+  // does not push the position of an idle subscriber out of the history.
+  class EntryEnds {
+   public:
+    // `count`: the events up to the end of that entry.
+    void add(raft::Index index, uint64_t count);
+    void restart(raft::Index index, uint64_t count) { ends_.assign(1, {index, count}); }
+    bool has_events() const { return ends_.size() > 1; }
+    uint64_t last_count() const { return ends_.back().count; }
+    // How many of `total` events follow that entry and `further` events; nothing if unknown.
+    std::optional<uint64_t> count_after(raft::Index index, uint64_t further, uint64_t total) const;
+
+   private:
+    struct End {
+      raft::Index index = 0;
+      uint64_t count = 0;
+    };
+    std::deque<End> ends_{1};  // the oldest known position, then the entries with events
   };
   struct BatchEnd {
     BatchNumber batch = 0;
@@ -95,8 +110,7 @@ class EventHistory {
   };
 
   BatchEnd& extend_batch();
-  // How many events follow the position; nothing if the position is unknown.
-  std::optional<Counts> count_since(const EventPosition& position) const;
+  Counts committed() const { return {message_ends_.last_count(), change_ends_.last_count()}; }
 
   const StateMachine& state_;
   const Gates& gates_;
@@ -108,7 +122,8 @@ class EventHistory {
   Counts total_;
   raft::Index applied_ = 0;
   raft::Index last_swap_ = 0;
-  std::deque<EntryEnd> entries_{1};  // the oldest known position, then the entries with events
+  EntryEnds message_ends_;
+  EntryEnds change_ends_;
   std::deque<BatchEnd> uncommitted_;
   // The applied index at the latest unlogged message, by Publication::to_shard and channel.
   std::map<std::pair<bool, std::string>, raft::Index> unlogged_;

@@ -9,6 +9,9 @@ namespace raftkv::server {
 
 namespace {
 
+// A replay delivers its effects in parts of this size, and a buffer of this size is kept.
+constexpr size_t kUsualEffectsMax = 256;
+
 // As in Redis, a change of a stream's consumer groups or of its last ID does not break a WATCH.
 bool changes_value(std::string_view event) {
   return !event.starts_with("xgroup-") && event != "xsetid";
@@ -34,10 +37,8 @@ void KeyObservers::on_key_event(uint32_t database, EventClass event_class, std::
       if (notifies) notify_subscribers(wanted, kept, event_class, what, record);
     });
   }
-  // Nearly every write gets here, and a closure of this size needs no allocation.
-  if (modifies) defer([this, hash = DatabaseKeyHash()(key)] { history_.add_change(hash); });
-  constexpr size_t kReplayedEffectsMax = 256;
-  if (replaying_ && deferred_.size() >= kReplayedEffectsMax) deliver({}, 0);
+  if (modifies) changed_keys_.push_back(DatabaseKeyHash()(key));
+  if (replaying_ && deferred_.size() + changed_keys_.size() >= kUsualEffectsMax) deliver({}, 0);
 }
 
 void KeyObservers::notify_change(const DatabaseKeyView& key, EventClass event_class,
@@ -71,15 +72,21 @@ void KeyObservers::defer_cutoff(const SubscriberCutoff& cutoff) {
 
 void KeyObservers::notify_subscribers(EventClasses wanted, const DatabaseKeyView& key,
                                       EventClass event_class, std::string_view event, bool record) {
-  const auto send = [&](const char* kind, std::string_view about, std::string_view message) {
-    Publication publication{.to_shard = false,
-                            .channel = fmt::format("__{}@{}__:{}", kind, key.database, about),
-                            .message = std::string(message)};
+  // While a proxy has a session, this runs for every write, and fmt::format() would dominate it.
+  const auto send = [&](std::string_view prefix, std::string_view about, std::string_view message) {
+    const fmt::format_int database(key.database);
+    constexpr std::string_view kSeparator = "__:";
+    Publication publication{.to_shard = false, .channel = {}, .message = std::string(message)};
+    publication.channel.reserve(prefix.size() + database.size() + kSeparator.size() + about.size());
+    publication.channel.append(prefix)
+        .append(database.data(), database.size())
+        .append(kSeparator)
+        .append(about);
     if (event_class == EventClass::kMiss) return delivery_.deliver_unlogged(publication);
     delivery_.deliver_logged(std::move(publication), record);
   };
-  if (wanted.has(EventClass::kToKeyspace)) send("keyspace", key.key, event);
-  if (wanted.has(EventClass::kToEvent)) send("keyevent", event, key.key);
+  if (wanted.has(EventClass::kToKeyspace)) send("__keyspace@", key.key, event);
+  if (wanted.has(EventClass::kToEvent)) send("__keyevent@", event, key.key);
 }
 
 void KeyObservers::all_changed(const AffectedDatabases& databases) {
@@ -107,7 +114,11 @@ void KeyObservers::deliver_deferred(Gate gate, uint64_t author) {
   author_ = author;
   gates_.push_behind(gate, [this] {
     for (const auto& effect : std::exchange(deferred_, {})) effect();
+    // This comes last, or a checkpoint could pass a change that has yet to break its watch.
+    if (!changed_keys_.empty()) history_.add_changes(changed_keys_);
   });
+  changed_keys_.clear();
+  if (changed_keys_.capacity() > kUsualEffectsMax) changed_keys_.shrink_to_fit();
 }
 
 void KeyObservers::before_snapshot_install() {

@@ -67,9 +67,12 @@ class KeyObservers final : private KeyListener {
   // Runs the deferred effects. Their pushes wait behind `gate`. `author`: the id of the client of
   // this node that has caused them, or 0.
   void deliver(Gate gate, uint64_t author) {
-    if (!deferred_.empty()) deliver_deferred(gate, author);
+    if (!deferred_.empty() || !changed_keys_.empty()) deliver_deferred(gate, author);
   }
-  void discard() { deferred_ = {}; }
+  void discard() {
+    deferred_ = {};
+    changed_keys_ = {};
+  }
 
   // Call this before the dataset is dropped for another node's.
   void before_snapshot_install();
@@ -100,8 +103,9 @@ class KeyObservers final : private KeyListener {
   KeyWaits key_waits_{[this] { return consensus_.ports().now_monotonic_us(); }};
   Tracking tracking_;
   std::vector<std::function<void()>> deferred_;
-  uint64_t author_ = 0;      // of the effects that are being delivered
-  size_t scanned_keys_ = 0;  // in this turn, for flushes and swaps
+  std::vector<size_t> changed_keys_;  // their hashes, for the history
+  uint64_t author_ = 0;               // of the effects that are being delivered
+  size_t scanned_keys_ = 0;           // in this turn, for flushes and swaps
   std::optional<uint64_t> proxy_writes_before_install_;
   bool replaying_ = false;
   bool knows_leader_ = false;

@@ -4,8 +4,8 @@
 
 namespace raftkv::server {
 
-void LocalDelivery::deliver_logged(Publication publication, bool record) {
-  if (!muted_) push(publication);
+void LocalDelivery::deliver_logged(Publication&& publication, bool record) {
+  if (!muted_ && !subscriptions_.empty()) push(publication);
   if (record) history_.add_message(std::move(publication));
   notify_observers(true);
 }

@@ -28,7 +28,7 @@ class LocalDelivery {
 
   // For a message that every node derives from the log. `record`: EventHistory::active() at the
   // moment of the message.
-  void deliver_logged(Publication publication, bool record);
+  void deliver_logged(Publication&& publication, bool record);
   // For a message of the bus, or a key miss.
   void deliver_unlogged(const Publication& publication);
   // Disconnects all subscribers because a message was lost, and returns their number.

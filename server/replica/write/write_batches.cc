@@ -211,6 +211,8 @@ std::optional<Flush> WriteBatches::commit_oldest() {
   undo_.commit(batch.end);
   gates_.confirmed(batch.round);
   gates_.committed(batch.number, batch.index);
+  if (batch.has_message)
+    consensus_.with_core([](SharedCore& core) { core.node().announce_commit(); });
   batches_.pop_front();
   --in_flight_;
   return flush;

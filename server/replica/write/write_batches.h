@@ -44,6 +44,9 @@ class WriteBatches {
   // Call this before add() for FLUSHALL or FLUSHDB. It begins a new batch, so that the state before
   // that log entry has every earlier write.
   void begin_flush(Flush flush, data::UndoLog::Position begin);
+  // Call this after add() for an item that has logged a message. The followers' subscribers wait
+  // for that batch, so its commit is announced immediately.
+  void mark_message() { batches_.back().has_message = true; }
   // Returns a batch whose commit moves the log's time to that of `replay_inputs`.
   BatchNumber add_time(const ReplayInputs& replay_inputs);
 
@@ -86,6 +89,7 @@ class WriteBatches {
     size_t client_writes = 0;
     size_t prompt_writers = 0;
     std::optional<Flush> flush{};
+    bool has_message = false;
     // Set when it is proposed.
     raft::Index index = 0;
     raft::MonotonicUs proposed_us = 0;

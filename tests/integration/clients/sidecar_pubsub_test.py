@@ -1,11 +1,14 @@
 """Subscriptions and watches behind real sidecar proxies."""
 
 import contextlib
+import pathlib
+import tempfile
 import unittest
 
 import pytest
 
-from tests.harness.cluster import Cluster, patience, until
+from scripts.bench.sidecar import Crowd, crash, transfer
+from tests.harness.cluster import SANITIZED, Cluster, patience, until
 from tests.harness.sidecar import Sidecar
 from tests.harness.wire import ConnectionLost
 
@@ -93,6 +96,31 @@ class Resumption(unittest.TestCase):
                 self.assertEqual(admin.call(publish, "c", "secret"), 0)
                 self.assertRaises(ConnectionLost, subscriber.read)
 
+    def test_subscribers_survive_a_crash_just_after_the_proxy_s_password_was_revoked(self):
+        password = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "password")
+        password.write_text("old")
+        cluster = self.enterContext(Cluster(3))
+        cluster.call("ACL", "SETUSER", "proxy", "on", ">old", "+@all")
+        proxy = self.enterContext(Sidecar(cluster, "--user=proxy", "--password_file", password))
+        publisher, subscribers = self.enterContext(proxy.connect()), [subscribe(self, proxy.connect()) for _ in range(50)]
+        password.write_text("new")
+        cluster.call("ACL", "SETUSER", "proxy", "<old", ">new")
+        cluster.wait_leader().kill()
+        self.assertEqual(publisher.call("PUBLISH", "c", "m"), len(subscribers))
+
+    def test_a_follower_learns_of_a_committed_message_without_a_heartbeat(self):
+        cluster = self.enterContext(Cluster(3))
+        publisher = self.enterContext(self.enterContext(Sidecar(cluster)).connect())
+        leader, subscribers = cluster.wait_leader(), [subscribe(self, node.connect()) for node in cluster.followers()]
+        followers, term = cluster.followers(), leader.raft()["raft_term"]
+        for number in range(5):
+            publisher.call("PUBLISH", "c", number)
+            leader.pause()
+            # The election that follows the pause would deliver the message, too.
+            self.assertEqual([subscriber.read()[2] for subscriber in subscribers], [b"%d" % number] * 2)
+            self.assertEqual([node.raft()["raft_term"] for node in followers], [term] * 2)
+            leader.resume()
+
     def test_a_follower_delivers_only_what_was_published_since_its_start(self):
         cluster = self.enterContext(Cluster(3))
         publisher = self.enterContext(self.enterContext(Sidecar(cluster)).connect())
@@ -109,3 +137,86 @@ class Resumption(unittest.TestCase):
         cluster.wait_caught_up(follower)
         publisher.call("PUBLISH", "c", "after")
         self.assertEqual(subscriber.read()[2], b"after")
+
+
+@pytest.mark.timing
+class PlannedEvents(unittest.TestCase):
+    """The graceful form of each fault. A crash keeps subscriptions and watches, so these must keep them, too."""
+
+    def survive(self, cluster, *events):
+        proxy = self.enterContext(Sidecar(cluster))
+        publisher, watcher, subscriber = self.enterContext(proxy.connect()), self.enterContext(proxy.connect()), subscribe(self, proxy.connect())
+        for event in events:
+            self.assertEqual(watcher.call("WATCH", "k"), "OK")
+            publisher.pipeline([("INCR", "other")] * 10)  # the log grows beyond the last checkpoints
+            event(cluster)
+            self.assertEqual(publisher.call("PUBLISH", "c", event.__name__), 1, event.__name__)
+            self.assertEqual(subscriber.read()[2].decode(), event.__name__)
+            self.assertIsNotNone(watcher.pipeline([("MULTI",), ("INCR", "k"), ("EXEC",)])[-1], event.__name__)
+            cluster.wait_all()
+
+    @staticmethod
+    def restart_leader(cluster):
+        leader = cluster.wait_leader()
+        assert leader.terminate() == 0
+        leader.start()
+
+    @staticmethod
+    def shut_down_leader(cluster):
+        leader = cluster.wait_leader()
+        leader.expected_to_end = True
+        with contextlib.suppress(ConnectionLost):
+            leader.call("SHUTDOWN")
+        assert leader.process.wait(patience(10)) == 0
+        leader.start()
+
+    @staticmethod
+    def save_and_restart_all(cluster):
+        for node in cluster.nodes:
+            assert node.call("SAVE") == "OK"
+        for node in cluster.nodes:
+            node.expected_to_end = True
+            node.process.terminate()
+        for node in cluster.nodes:
+            assert node.process.wait(patience(20)) == 0
+        for node in cluster.nodes:
+            node.start()
+
+    @staticmethod
+    def restart_in_turn(cluster):
+        for node in cluster.nodes:
+            assert node.terminate() == 0
+            node.start()
+            cluster.wait_all()
+
+    @staticmethod
+    def pause_clients(cluster):
+        assert cluster.call("CLIENT", "PAUSE", 1200) == "OK"
+
+    @staticmethod
+    def remove_leader(cluster):
+        leader = cluster.wait_leader()
+        removal = cluster.run_cli("members", "remove", "--id", str(leader.id))
+        assert removal.returncode == 0, removal.stderr
+        cluster.wait_leader(besides=leader)
+        leader.kill()
+        cluster.nodes.remove(leader)
+
+    def test_on_one_node(self):
+        self.survive(self.enterContext(Cluster(1)), self.restart_leader, self.shut_down_leader, self.save_and_restart_all, self.pause_clients)
+
+    def test_on_three_nodes(self):
+        events = (transfer, self.restart_leader, self.shut_down_leader, self.save_and_restart_all, self.restart_in_turn, self.pause_clients)
+        self.survive(self.enterContext(Cluster(3)), *events, self.remove_leader)
+
+
+@pytest.mark.timing
+@unittest.skipIf(SANITIZED, "not applicable: sanitized handshakes take longer than the grace period allows")
+class ManySubscribers(unittest.TestCase):
+    def test_a_throttled_proxy_keeps_them_and_serves_other_clients_meanwhile(self):
+        count = 800
+        crowd = Crowd(self.enterContext(contextlib.ExitStack()), [], count)
+        for event in (transfer, crash):
+            kept, _, *waits = crowd.change_leader(event, share=0.2)
+            self.assertEqual(kept, count, event.__name__)
+            self.assertLess(max(waits), 2, event.__name__)

@@ -89,7 +89,9 @@ class Bench(unittest.TestCase):
             self.assertGreater(min(map(float, row[1:4])), 0, row)
 
     def test_the_sidecar_proxy_is_measured(self):
-        table = self.bench("sidecar", "--loads", "^SET c50$", "--rounds", 1, "--seconds", 0.02, "--keys", 1000, "--kills", 1, "--dir", self.folder)
+        table = self.bench("sidecar", "--loads", "^SET c50$", "--rounds", 1, "--seconds", 0.02, "--keys", 1000, "--kills", 1,
+                           "--subscribers", 10, "--dir", self.folder)
+        self.assertIn("| 4, on a third of a core | crash | 4 |", table)
         for row in ("kill -9, ms", "idle connections, MB", "through the sidecar", "SET c50"):
             self.assertRegex(table, rf"{row} \| [1-9]")
 

@@ -11,6 +11,10 @@ constexpr uint64_t kProxyTickUs = 4000;
 constexpr uint64_t kProxyFaultsUs = 4'000'000;
 constexpr uint64_t kProxyPatienceUs = 120'000'000;
 
+constexpr size_t kProxySubscribers = 3;
+// A direct script adds this to the watched key, whose remainder counts the transactions.
+constexpr int64_t kScriptIncrement = 1'000'000;
+
 enum ProxyRole : uint8_t {
   kProducer,
   kConsumer,
@@ -31,6 +35,7 @@ Profile for_proxy(Profile profile, Random& random) {
   options.maxmemory = options.busy_reply_ms = 0;
   // A script that is slowed down by the faults would be aborted.
   options.main_busy_us = kProxyPatienceUs;
+  if (random.chance(0.7)) options.script_slice_us = random.between(10, 100);
   options.once.ttl_s = server::kSessionTtlMaxS;
   if (random.chance(0.5)) options.once.reply_bytes_max = random.between(1, 1000);
   return profile;
@@ -44,10 +49,10 @@ ProxyWorld::ProxyWorld(uint64_t seed, const Profile& profile)
       cut_chance_(0.02 * static_cast<double>(world_.random().below(4))),
       context_{.secret = std::string(resp::sidecar::kSecretBytes, 's'),
                .outcome_timeout_ms = UINT64_MAX} {
-  for (uint64_t role = 0; role < kRoleCount; ++role) clients_.emplace_back(context_, role);
+  for (uint64_t role = 0; role < kRoleCount; ++role)
+    clients_.emplace_back(context_, last_id_ = role);
   send(clients_.back(), "RAFT.SETTING notify-keyspace-events E$", "OK");
   send(clients_.back(), "SELECT 5", "OK");
-  add_subscriber();
   cluster_.after_turn = [this](SimNode& node) { after_turn(node); };
   cluster_.before_end = [this](SimNode& node) {
     for (const auto& link : links_) {
@@ -60,10 +65,11 @@ ProxyWorld::ProxyWorld(uint64_t seed, const Profile& profile)
 
 std::string ProxyWorld::run() {
   const auto answered = [this] {
-    if (subscription_.due_from <= published_ && subscription_.last_received < published_)
-      return false;
-    return popped_ == pushed_ && std::ranges::all_of(clients_, [](const Client& client) {
-             return client.id == kConsumer || client.expected.empty();
+    return popped_ == pushed_ && std::ranges::all_of(clients_, [this](const Client& client) {
+             const Subscription& subscription = client.subscription;
+             return (client.id == kConsumer || client.expected.empty()) &&
+                    (subscription.due_from > published_ ||
+                     subscription.last_received == published_);
            });
   };
   std::string failure;
@@ -74,9 +80,12 @@ std::string ProxyWorld::run() {
     cluster_.heal();
     stopping_ = true;
     run_until(answered, "commands stay unanswered");
-    send(clients_.front(), "INCRBY watched 0", std::to_string(updates_));
+    send(clients_.front(), "INCRBY watched 0",
+         [this](const Reply& total) { return total.integer % kScriptIncrement == updates_; });
+    // A subscription that has stalled after the last message would otherwise go unnoticed.
+    issue_message(*std::next(clients_.begin(), kPublisher));
     send(clients_.front(), "LLEN queue", "0");
-    run_until(answered, "the last reads stay unanswered");
+    run_until(answered, "the last reads or the last message do not arrive");
   } catch (const std::exception& error) {
     failure = error.what();
   }
@@ -109,7 +118,9 @@ void ProxyWorld::tick() {
   find_leader();
   if (leader_ != nullptr && context_.route.session == 0) open_session();
   for (Client& client : clients_) serve(client);
-  if (clients_.back().connection.finished()) add_subscriber();
+  clients_.remove_if([](const Client& client) { return client.connection.finished(); });
+  if (clients_.size() < kRoleCount + kProxySubscribers) add_subscriber();
+  if (leader_ != nullptr && !stopping_) run_direct_script();
   announce_resumption();
   links_.remove_if([](const auto& link) { return link->closed; });
   for (const auto& link : links_) carry(link);
@@ -146,7 +157,8 @@ void ProxyWorld::open_session() {
 // Sometimes too early, so that the subscriber misses the grace period.
 void ProxyWorld::announce_resumption() {
   if (context_.route.session == 0 || announced_term_ == context_.route.term) return;
-  if (clients_.back().connection.awaits_resumption() && !world_.random().chance(0.05)) return;
+  const auto resumes = [](const Client& client) { return client.connection.awaits_resumption(); };
+  if (std::ranges::any_of(clients_, resumes) && !world_.random().chance(0.05)) return;
   announced_term_ = context_.route.term;
   connect()->to_node = fmt::format("RAFT.PROXY RENEW {} {}\n", context_.secret, opened_session_);
 }
@@ -233,7 +245,7 @@ void ProxyWorld::check_replies(Client& client) {
   for (std::string_view bytes = client.connection.to_client.view(); !bytes.empty();) {
     const Reply reply = take_reply(bytes);
     if (subscribes && reply.items.at(0).text.ends_with("message")) {
-      check_message(reply.items.back().integer);
+      check_message(client.subscription, reply.items.back().integer);
       continue;
     }
     const auto [command, check] = client.expected.at(0);
@@ -243,7 +255,7 @@ void ProxyWorld::check_replies(Client& client) {
           fmt::format("client {}: {} got {}", client.id, command, to_text(reply)));
   }
   client.connection.to_client.clear();
-  if (subscription_.last_received >= subscription_.first_uncounted)
+  if (client.subscription.last_received >= client.subscription.first_uncounted)
     throw std::runtime_error("a subscriber has continued after a count without it");
 }
 
@@ -274,8 +286,7 @@ void ProxyWorld::issue_on_own_keys(Client& client) {
     case 1:
       return send(client, "GET n", counter == 0 ? "nil" : fmt::format("'{}'", counter));
     case 2:
-      return send(client, "EVAL \"for i=1,3000 do end return redis.call('INCR','n')\" 0",
-                  std::to_string(++counter));
+      return send(client, slow_script("'INCR','n'"), std::to_string(++counter));
     case 3:
       send(client, "SET lock 1 NX", "OK");
       send(client, "SET lock 2 NX", "nil");
@@ -301,7 +312,7 @@ void ProxyWorld::issue_watched_update(Client& client) {
       updates_ += result.is_nil() ? 0 : 1;
       return result.is_nil() || result.items.at(0).integer == next;
     });
-    return value.integer >= at_least;
+    return value.integer % kScriptIncrement >= at_least;
   });
 }
 
@@ -309,8 +320,11 @@ void ProxyWorld::issue_message(Client& client) {
   const int64_t number = ++published_;
   const auto counted = [this, number](const Reply& reply) {
     const Reply& count = reply.items.empty() ? reply : reply.items.back();
-    if (count.integer == 0 && number >= subscription_.due_from)
-      subscription_.first_uncounted = std::min(subscription_.first_uncounted, number);
+    for (Client& other : clients_) {
+      Subscription& subscription = other.subscription;
+      if (count.integer == 0 && number >= subscription.due_from)
+        subscription.first_uncounted = std::min(subscription.first_uncounted, number);
+    }
     return count.kind == Reply::Kind::kInteger;
   };
   switch (world_.random().below(5)) {
@@ -321,8 +335,7 @@ void ProxyWorld::issue_message(Client& client) {
     case 2:
       return send(client, fmt::format("SET {} notifies PX 50", number), "OK");
     case 3:
-      return send(client,
-                  fmt::format("EVAL \"return redis.call('PUBLISH','news',ARGV[1])\" 0 {}", number),
+      return send(client, fmt::format("{} {}", slow_script("'PUBLISH','news',ARGV[1]"), number),
                   counted);
     default:
       send(client, "MULTI", "OK");
@@ -331,23 +344,40 @@ void ProxyWorld::issue_message(Client& client) {
   }
 }
 
-// Replaces the previous subscriber, if there is one.
+// Returns an EVAL that makes the call at a random step, and may pause before and after it.
+std::string ProxyWorld::slow_script(const std::string& call) {
+  const uint64_t before = world_.random().below(3) * 1500;
+  const uint64_t after = world_.random().below(3) * 1500;
+  return fmt::format(
+      "EVAL \"for i=1,{} do end local r=redis.call({}) for i=1,{} do end return r\" 0", before,
+      call, after);
+}
+
+// The outcome does not matter. A watcher notices if EXEC misses the change.
+void ProxyWorld::run_direct_script() {
+  if (!direct_ || direct_->closed || direct_->node != leader_) {
+    if (direct_) direct_->abandoned = true;
+    direct_ = connect();
+  } else if (direct_->to_proxy.empty() || !world_.random().chance(0.2)) {
+    return;
+  }
+  direct_->to_proxy.clear();
+  direct_->to_node += slow_script(fmt::format("'INCRBY','watched',{}", kScriptIncrement)) + "\n";
+}
+
 void ProxyWorld::add_subscriber() {
-  const uint64_t id = clients_.back().id + 1;
-  if (id > kRoleCount) clients_.pop_back();
-  Client& client = clients_.emplace_back(context_, id);
-  subscription_ = {};
+  Client& client = clients_.emplace_back(context_, ++last_id_);
   send(client, "SUBSCRIBE news", "['subscribe', 'news', 1]");
   send(client, "PSUBSCRIBE *@5__:set", "['psubscribe', '*@5__:set', 2]");
-  send(client, "SSUBSCRIBE news", [this](const Reply& reply) {
-    subscription_.due_from = published_ + 1;
+  send(client, "SSUBSCRIBE news", [this, &client](const Reply& reply) {
+    client.subscription.due_from = published_ + 1;
     return reply.items.at(2).integer == 1;
   });
 }
 
-void ProxyWorld::check_message(int64_t number) {
-  const int64_t last = std::exchange(subscription_.last_received, number);
-  if (number <= last || number > std::max(last + 1, subscription_.due_from))
+void ProxyWorld::check_message(Subscription& subscription, int64_t number) {
+  const int64_t last = std::exchange(subscription.last_received, number);
+  if (number <= last || number > std::max(last + 1, subscription.due_from))
     throw std::runtime_error(fmt::format("the subscriber got message {} after {}", number, last));
 }
 

@@ -1,7 +1,9 @@
 // Clients of a sidecar proxy in a simulated cluster. Their links break at random bytes, and the
 // nodes go on executing the input of abandoned links. Each client knows every reply in advance, so
 // no error, duplicate, lost pop or reordering is tolerated. A subscriber may be disconnected, but
-// until then it must get each message once, in order, and be counted by its publisher.
+// until then it must get each message once, in order, and be counted by its publisher. If it stays
+// connected, it must receive everything in the end. A client without a proxy runs slow scripts that
+// change the watched key.
 #pragma once
 
 #include <list>
@@ -32,6 +34,12 @@ class ProxyWorld {
   };
   // Returns false if the reply is wrong.
   using Check = std::function<bool(const Reply&)>;
+  // Messages are numbered from 1.
+  struct Subscription {
+    int64_t due_from = INT64_MAX;  // the first message that was sent after the confirmation
+    int64_t last_received = 0;
+    int64_t first_uncounted = INT64_MAX;  // PUBLISH has returned 0 for this due message
+  };
   struct Client {
     Client(client::proxy::ProxyContext& context, uint64_t its_id)
         : id(its_id), connection(context, id) {}
@@ -42,12 +50,7 @@ class ProxyWorld {
     std::deque<std::pair<std::string, Check>> expected;
     uint64_t database = 0;
     int64_t counters[2] = {};  // by database
-  };
-  // Messages are numbered from 1.
-  struct Subscription {
-    int64_t due_from = INT64_MAX;  // the first message that was sent after the confirmation
-    int64_t last_received = 0;
-    int64_t first_uncounted = INT64_MAX;  // PUBLISH has returned 0 for this due message
+    Subscription subscription;
   };
 
   void tick();
@@ -65,7 +68,9 @@ class ProxyWorld {
   void issue_watched_update(Client& client);
   void issue_message(Client& client);
   void add_subscriber();
-  void check_message(int64_t number);
+  static void check_message(Subscription& subscription, int64_t number);
+  void run_direct_script();
+  std::string slow_script(const std::string& call);
   static void send(Client& client, const std::string& command, Check check);
   static void send(Client& client, const std::string& command, const std::string& reply);
   void run_until(const std::function<bool()>& done, const char* what);
@@ -84,7 +89,8 @@ class ProxyWorld {
   int64_t popped_ = 0;
   int64_t updates_ = 0;
   int64_t published_ = 0;
-  Subscription subscription_;  // of the last client
+  std::shared_ptr<Link> direct_;  // of the client without a proxy
+  uint64_t last_id_ = 0;
   uint64_t announced_term_ = 0;
 };
 

@@ -5,6 +5,7 @@
 #include <deque>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "server/session/link_checkpoints.h"
 #include "tests/unit/client/proxy/sidecar_fixture.h"
@@ -108,8 +109,9 @@ TEST_F(Resumption, EndedSubscriptionsStayEnded) {
 
 TEST_F(Resumption, CountsWaitForTheSubscribers) {
   call("SUBSCRIBE c");
-  for (const char* count : {"PUBSUB NUMSUB c", "PUBLISH c 1", "MULTI\nPUBSUB NUMSUB c\nEXEC",
-                            "EVAL_RO \"return redis.call('PUBSUB','NUMSUB','c')\" 0"}) {
+  for (const char* count :
+       {"PUBSUB NUMSUB c", "PUBLISH c 1", "MULTI\nPUBSUB NUMSUB c\nEXEC",
+        "MULTI\nEVAL_RO \"return redis.call('PUBSUB','NUMSUB','c')\" 0\nEXEC"}) {
     fail_over();
     old_links.clear();
     EXPECT_THAT(publish(count), Not(HasSubstr(":")));
@@ -293,6 +295,169 @@ TEST_F(Resumption, AChangeThatHasLeftTheHistoryAbortsTheTransaction) {
   for (size_t i = 0; i < server::EventHistory::kChangesMax / 1024; ++i) client.call(writes);
   fail_over();
   EXPECT_FALSE(commits());
+}
+
+// A script that writes k, and then runs for several turns.
+constexpr std::string_view kSlowWrite = "EVAL \"redis.call('INCR','k') for i=1,2e7 do end\" 0\n";
+
+TEST_F(Resumption, AScriptThatIsRunningWhenTheWatchResumesAbortsTheTransaction) {
+  call("WATCH k");
+  fail_over();
+  const auto direct = open_server_session();
+  connection->advance();
+  connection->open_link();
+  link = open_server_session();
+  const auto send = [this] {
+    link->receive(connection->to_leader.view());
+    connection->to_leader.clear();
+    connection->from_leader.append(link->take_output());
+    connection->advance();
+  };
+  send();
+  direct->receive(kSlowWrite);
+  ASSERT_TRUE(node.replica().executor().scripts().paused());
+  send();
+  EXPECT_FALSE(commits());
+}
+
+TEST_F(Resumption, RestoredStateCountsTowardsTheClientsMemoryLimit) {
+  const std::string name(100'000, 'n');
+  const auto restore_with_little_memory = [&](const std::string& command) {
+    reconnect();
+    call(sidecar::request_of(command, name));
+    fail_over();
+    old_links.clear();
+    memory_allowance = name.size() / 2;
+    call();
+    memory_allowance = SIZE_MAX;
+  };
+  restore_with_little_memory("WATCH");
+  EXPECT_FALSE(commits());
+  restore_with_little_memory("SUBSCRIBE");
+  EXPECT_TRUE(node.replica().pub_sub().subscriptions().empty());
+}
+
+TEST_F(Resumption, AWatchIsBrokenIfItsUserMayNoLongerReadTheKey) {
+  client.call("ACL SETUSER u on >p ~* +@all");
+  call("AUTH u p\nWATCH k");
+  fail_over();
+  client.call("ACL SETUSER u resetkeys ~result");
+  EXPECT_FALSE(commits());
+}
+
+TEST_F(Resumption, ASubscriberSurvivesAnyNumberOfWritesWhileItWaitsForItsLink) {
+  call("SUBSCRIBE c");
+  fail_over();
+  for (int i = 0; i < 40'000; ++i) client.call("INCR n");
+  EXPECT_FALSE(is_disconnected());
+}
+
+TEST_F(Resumption, ASubscriberThatDoesNotReadDoesNotProlongTheGracePeriod) {
+  call("SUBSCRIBE c");
+  context.memory_is_short = obeys_back_pressure = true;
+  connection->to_client.append(std::string(100'000, 'x'));
+  publish("PUBLISH c missed");
+  fail_over();
+  while (step()) {
+  }
+  EXPECT_FALSE(connection->reads_leader());
+  EXPECT_FALSE(node.replica().sidecar_links().hides_counts());
+  EXPECT_THAT(call() + call(), HasSubstr(message("missed")));
+}
+
+class GracePeriod : public Resumption {
+ protected:
+  // Resumes one more subscriber of the proxy, which never reports that it has finished.
+  void resume_subscriber() {
+    const server::LinkCheckpoint from{context.route.session, context.route.term, {last_index()}};
+    subscribers.push_back(open_server_session());
+    subscribers.back()->receive(
+        fmt::format("RAFT.PROXY ATTACH {} 0 {} {} 1\n{}RESUBSCRIBE subscribe c\nSTART 1 0 0 {}\n",
+                    context.secret, context.route.term, 1000 + links,
+                    sidecar::request_of(sidecar::kResume, from.encode()),
+                    uint64_t{sidecar::kResumesSubscriptions}));
+  }
+  bool hides_counts() { return node.replica().sidecar_links().hides_counts(); }
+
+  std::vector<std::unique_ptr<ByteSession>> subscribers;
+};
+
+TEST_F(GracePeriod, LastsWhileSubscribersTrickleInButHasAHardLimit) {
+  change_leader();
+  uint64_t waited_ms = 0;
+  for (; hides_counts() && waited_ms < 60'000; waited_ms += 500) {
+    resume_subscriber();
+    pass_ms(500);
+  }
+  EXPECT_NEAR(waited_ms, sidecar::kGracePeriodMsMax, 500);
+}
+
+TEST_F(GracePeriod, ADeadProxyIsNotAwaitedBecauseAnotherMakesProgress) {
+  const std::string dead(sidecar::kSecretBytes, 'd');
+  ASSERT_EQ(client.call(fmt::format("RAFT.PROXY RENEW {} {}", dead, open_session())), ":1\r\n");
+  change_leader();
+  for (int i = 0; i < 6; ++i) {
+    resume_subscriber();
+    pass_ms(500);
+  }
+  EXPECT_TRUE(hides_counts());
+  renew();
+  pass_ms(50);
+  EXPECT_FALSE(hides_counts());
+}
+
+TEST_F(GracePeriod, OnlyScriptsThatPublishOrCountWait) {
+  call("SUBSCRIBE c");
+  fail_over();
+  EXPECT_THAT(publish("EVAL \"return redis.call('INCR','n')\" 0"), EndsWith(":1\r\n"));
+  EXPECT_TRUE(hides_counts());
+}
+
+TEST_F(GracePeriod, AScriptThatTurnsOutToPublishRunsOnceAfterwards) {
+  for (const auto& [steps, count] : {std::pair("1", "call('PUBLISH','c','x')"),
+                                     {"2e7", "call('PUBLISH','c','x')"},
+                                     {"1", "call('PUBSUB','NUMSUB','c')[2]"}}) {
+    client.call("DEL n");
+    reconnect();
+    call("PING");
+    fail_over();
+    renewed_term = context.route.term;
+    resume_subscriber();
+    EXPECT_EQ(call(fmt::format("INCR n\nEVAL \"redis.call('INCR','n') for i=1,{} do end "
+                               "return redis.{}\" 0\nINCR n",
+                               steps, count)),
+              ":1\r\n");
+    resume_subscriber();
+    renew();
+    EXPECT_EQ(call(), ":2\r\n:3\r\n") << steps;
+    subscribers.clear();
+  }
+}
+
+TEST_F(GracePeriod, CheckpointsAreRefreshedInSlicesExceptBeforeAStop) {
+  constexpr int kSubscribers = 300;
+  for (int i = 0; i < kSubscribers; ++i) resume_subscriber();
+  const auto refreshed = [this] {
+    return std::ranges::count_if(subscribers,
+                                 [](const auto& one) { return !one->take_output().empty(); });
+  };
+  pass_ms(2500);
+  refreshed();
+  client.send("INCR n");
+  int total = 0;
+  for (int turn = 0; turn < kSubscribers; ++turn) {
+    node.turn();
+    node.finish_writes();
+    node.deliver_answers();
+    const auto count = refreshed();
+    ASSERT_LT(count, kSubscribers / 2);
+    total += static_cast<int>(count);
+  }
+  EXPECT_EQ(total, kSubscribers);
+  client.take();
+  client.call("INCR n");
+  node.replica().sidecar_links().stop();
+  EXPECT_EQ(refreshed(), kSubscribers);
 }
 
 class ResumptionInACache : public Resumption {

@@ -83,12 +83,14 @@ class Sidecar : public LeaderFixture {
       if (!connection->wants_link()) return false;
       connection->open_link();
       link = open_server_session();
+      link->allowance = memory_allowance;
     }
     const std::string requests(passing(connection->to_leader.view()));
     connection->to_leader.consume(requests.size());
     link->receive(requests);
     node.settle();
-    const std::string replies(passing(link->take_output()));
+    const bool reads = !obeys_back_pressure || connection->reads_leader();
+    const std::string replies(reads ? passing(link->take_output()) : "");
     connection->from_leader.append(replies);
     connection->advance();
     if (replies.ends_with(sidecar::encode_frame(sidecar::FrameKind::kAttached))) {
@@ -156,6 +158,8 @@ class Sidecar : public LeaderFixture {
   std::vector<std::pair<std::unique_ptr<ByteSession>, std::string>> old_links;
   std::deque<size_t> cuts;  // bytes in both directions until each further cut
   bool cuts_change_leader = false;
+  bool obeys_back_pressure = false;
+  size_t memory_allowance = SIZE_MAX;  // of new links
   uint64_t renewed_term = 0;
   uint64_t id = 0;
   uint64_t links = 0;
