@@ -5,8 +5,8 @@
 #                    [--eviction] [--secure] [--backup] [--shards] [--sidecar] [--no_witness] [--tsan] [--keep] [-- server flags]
 #
 #   --minutes M     minutes of load with faults; default 2
-#   --faults LIST   some of kill,pause,partition,slow,disk,slow_disk,members,clock,transfer,rolling; default all. disk
-#                   needs root
+#   --faults LIST   some of kill,terminate,pause,partition,slow,disk,slow_disk,members,clock,transfer,rolling;
+#                   default all. disk needs root
 #   --seed S        the same seed gives the same faults; default: a random one, which is printed
 #   --dir DIR       the folder for histories, logs and the report; default: a new one in the build folder
 #   --netns         run each node in its own network namespace, and lose, delay, reorder and repeat packets,

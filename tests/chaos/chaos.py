@@ -17,7 +17,7 @@ import traceback
 from tests.chaos.chaos_cluster import BUILD_DIR, CLI, CLIENT, SERVER, TIME_FACTOR, ChaosCluster, Proxy, Router, can_mount
 from tests.chaos.checks import ClockShifts, Problems, check_all, kind_of, longest_write_gap
 from tests.chaos.clients import Load
-from tests.chaos.faults import Arena, Clock, Disk, Kill, Partition, Pause, Rolling, Slow, SlowDisk, Transfer
+from tests.chaos.faults import Arena, Clock, Disk, Kill, Partition, Pause, Rolling, Slow, SlowDisk, Terminate, Transfer
 from tests.chaos.finale import compare_digests, compare_replicas, read_everything, run_checker, wait_progress
 from tests.chaos.members import Members
 from tests.chaos.monitor import Monitor
@@ -30,6 +30,7 @@ from tests.harness.cluster import SANITIZED
 
 KINDS = {
     "kill": Kill,
+    "terminate": Terminate,
     "pause": Pause,
     "partition": Partition,
     "slow": Slow,

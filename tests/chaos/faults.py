@@ -1,10 +1,11 @@
 """The faults. Their parameters are drawn before the run (schedule.py), and name nodes by their role ("the
 leader", "the third follower"). Which node that is, a fault finds out when it begins."""
 
+import signal
 import time
 
 from tests.chaos.chaos_cluster import ConnectionLost, ErrorReply, can_mount, until
-from tests.harness.cluster import SANITIZED
+from tests.harness.cluster import SANITIZED, patience
 
 
 class Arena:
@@ -87,6 +88,7 @@ def draw_targets(source, most=2):
 
 
 class Kill(Fault):
+    SIGNAL = signal.SIGKILL
     HOLD_S = (0.2, 3.0)
     HEALED = 2
 
@@ -94,19 +96,33 @@ class Kill(Fault):
     def draw(cls, source):
         return {"all": source.random() < 0.08, "targets": draw_targets(source)}
 
+    def is_affected(self, node):
+        return node.alive()
+
     def begin(self):
         targets = self.parameters["targets"]
         self.nodes = self.cluster.victims if self.parameters["all"] else self.arena.resolve(targets)
-        self.nodes = [node for node in self.nodes if node.alive()]
-        self.arena.log(f"killing {self.arena.titles(self.nodes)}")
+        self.nodes = list(filter(self.is_affected, self.nodes))
+        self.arena.log(f"{self.SIGNAL.name} for {self.arena.titles(self.nodes)}")
         for node in self.nodes:
             node.expected_to_end = True
-            node.process.kill()  # kill all nodes before waiting for the first one to end
+            node.process.send_signal(self.SIGNAL)  # to all nodes before waiting for the first one to end
         for node in self.nodes:
-            node.process.wait(timeout=20)
+            code = node.process.wait(timeout=patience(30))
+            if code not in (0, -signal.SIGKILL):
+                raise AssertionError(f"{node} ended with {code} on {self.SIGNAL.name}:\n{node.log_tail()}")
 
     def heal(self):
         self.arena.bring_up(self.nodes)
+
+
+class Terminate(Kill):
+    """The graceful form of Kill. Unlike in a rolling restart, several nodes may stop together."""
+
+    SIGNAL = signal.SIGTERM
+
+    def is_affected(self, node):
+        return node.alive() and not node.paused
 
 
 class Pause(Fault):
