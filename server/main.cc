@@ -225,6 +225,7 @@ int main(int argc, char** argv) {
   const auto require = [own_log](const raftkv::Result<>& step, int code) {
     if (!step) exit_on_startup_error(step.error().text, code, own_log);
   };
+  const std::string unix_socket = config->unix_socket;
   raftkv::server::Server server(std::move(*config));
   require(server.read_secret_files(), EX_CONFIG);
   require(server.resolve_hosts(), EX_CONFIG);
@@ -240,6 +241,6 @@ int main(int argc, char** argv) {
   require(started,
           !started && started.error().code == raftkv::ErrorCode::kDiskFull ? EX_TEMPFAIL : 1);
   require(server.check_settings_for_members(), EX_CONFIG);
-  daemon.started();
+  daemon.started(unix_socket);
   return server.run() ? 0 : 1;
 }

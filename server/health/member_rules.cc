@@ -76,6 +76,11 @@ void diagnose_disk(bool leads, const std::string& who, const NodeReport& report,
                                human_bytes(report.needed_bytes), disk_contents_text(report)),
                    advice_on_freeing_space(report)});
   }
+  if (report.preserved_files.empty()) return;
+  all.push_back(
+      {Severity::kNote, Rule::kDiskSpace, id,
+       fmt::format("Old data that {} has set aside takes {}.", who, report.preserved_files),
+       "The node never deletes these copies. Delete those that you no longer need."});
 }
 
 // Slowness is a warning if it is severe, or if it affects clients because the node leads.

@@ -183,6 +183,7 @@ NodeReport HealthMonitor::build_own_report() {
       .replica_problem = process_.replica_problem,
       .log_problem = process_.log_problem,
       .dump_problem = process_.dump_problem,
+      .preserved_files = process_.preserved_files,
       .tls_expiring_authority = process_.tls.expiring_authority,
       .tls_missing_host = process_.tls.missing_host,
       .files_lost = process_.files_lost,

@@ -55,6 +55,7 @@ enum NodeReportTag : uint8_t {
   kLogProblem,
   kDumpProblem,
   kRejectedReplicaof,
+  kPreservedFiles,
 };
 
 // Their tags follow kFirstNumberTag, in this order. Add new ones at the end.
@@ -254,6 +255,8 @@ std::string encode_node_report(const NodeReport& report) {
   if (!report.dump_problem.empty())
     put_field(message, kDumpProblem, truncate_report_text(report.dump_problem));
   if (report.rejected_replicaof) put_field(message, kRejectedReplicaof, uint8_t{1});
+  if (!report.preserved_files.empty())
+    put_field(message, kPreservedFiles, truncate_report_text(report.preserved_files));
   uint8_t tag = kFirstNumberTag;
   for (const auto number : kReportNumbers) put_field(message, tag++, report.*number);
   return message;
@@ -312,6 +315,7 @@ std::optional<NodeReport> decode_node_report(std::string_view message) {
   fields->get(kReplicaProblem, kTextMax, report.replica_problem);
   fields->get(kLogProblem, kTextMax, report.log_problem);
   fields->get(kDumpProblem, kTextMax, report.dump_problem);
+  fields->get(kPreservedFiles, kTextMax, report.preserved_files);
   fields->get(kReloadError, kTextMax, report.reload_error);
   fields->get(kDataDir, kTextMax, report.data_dir);
   fields->get(kDiskContents, kTextMax, report.disk_contents);

@@ -75,6 +75,7 @@ struct NodeReport {
   std::string replica_problem{};              // of an external replica; empty: none has one
   std::string log_problem{};                  // check_log_output()
   std::string dump_problem{};                 // DumpService::problem()
+  std::string preserved_files{};              // ProcessStatus::preserved_files
   // The largest FLUSHALL or FLUSHDB that can still be undone from the node's data directory.
   uint64_t flush_index = 0;  // 0: none
   uint64_t flush_keys = 0;

@@ -60,6 +60,7 @@ struct ProcessStatus {
   bool files_lost = false;         // files that a restart needs were deleted
   std::string damaged_snapshot{};  // SnapshotSurvey::damaged
   std::string transfer_error{};    // SnapshotService::transfer_error()
+  std::string preserved_files{};   // old data that takes much space; empty if there is little
   std::string dump_problem{};      // DumpService::problem()
   uint64_t syncs = 0;              // of the log
   uint64_t sync_us = 0;            // of all syncs of the log together

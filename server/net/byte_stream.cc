@@ -269,7 +269,7 @@ int ByteStream::connect(const sockaddr_storage& address) {
 void ByteStream::close() {
   if (is_closing()) return;
   RAFTKV_CHECK(!in_space_callback_, "a stream was closed while libuv was about to read from it");
-  if (tls() != nullptr && !tls_->writer.waits_for_room()) {
+  if (tls() != nullptr && !tls_->writer.waits_for_room() && !is_kept_open(socket_.descriptor())) {
     tls_->stream->end_output();
     tls_->writer.send_records();
   }
@@ -403,6 +403,7 @@ void ByteStream::end_output() {
 }
 
 void ByteStream::shut_down_output() {
+  if (is_kept_open(socket_.descriptor())) return;
   if (tls() != nullptr) {
     tls_->stream->end_output();
     tls_->writer.send_records();
@@ -585,7 +586,6 @@ Result<> ListeningSocket::open_unix(uv_loop_t* loop, const std::string& path, ui
                "could not attach a socket to its TCP handle");
   if (const auto bound = bind_unix_socket(socket, path, mode); !bound)
     return failure(bound.error().text);
-  port_->file = path;
   if (const int error = port_->listen(backlog); error != 0) return failure(uv_strerror(error));
   return {};
 }
@@ -656,7 +656,6 @@ void ListeningSocket::Port::begin_turn() {
 void ListeningSocket::close(std::function<void()> closed) {
   RAFTKV_CHECK(is_open(), "the listening socket is already closed");
   port_->closed = std::move(closed);
-  if (!port_->file.empty()) ::unlink(port_->file.c_str());
   Port& port = *port_.release();
   for (auto* each : {reinterpret_cast<uv_handle_t*>(&port.tcp),
                      reinterpret_cast<uv_handle_t*>(&port.next_turn)}) {

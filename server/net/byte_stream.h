@@ -195,7 +195,7 @@ class ListeningSocket {
   // because resolving a name blocks. The error is one line for the operator.
   Result<> open(uv_loop_t* loop, const ListenRequest& request,
                 std::function<void(int status)> on_connection);
-  // Like open(), for a unix socket: see bind_unix_socket(). close() removes its file.
+  // Like open(), for a unix socket: see bind_unix_socket(). The caller removes its file.
   Result<> open_unix(uv_loop_t* loop, const std::string& path, uint32_t mode, int backlog,
                      std::function<void(int status)> on_connection);
   // `closed` is called from the loop.
@@ -231,7 +231,6 @@ class ListeningSocket {
     int handles = 2;     // libuv handles not closed yet, plus 1 for the acceptor
     std::function<void(int)> on_connection;
     std::function<void()> closed;
-    std::string file;  // of a unix socket
     int backlog = 0;
   };
   std::unique_ptr<Port> port_;

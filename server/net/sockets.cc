@@ -1,5 +1,6 @@
 #include "server/net/sockets.h"
 
+#include <fcntl.h>
 #include <fmt/format.h>
 #include <netdb.h>
 #include <netinet/in.h>
@@ -9,10 +10,12 @@
 #include <unistd.h>
 #include <uv.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <csignal>
 #include <cstring>
+#include <mutex>
 
 #include "base/address.h"
 #include "base/descriptor.h"
@@ -48,6 +51,14 @@ bool is_stale_unix_socket(const sockaddr_un& address) {
   return ::connect(probe.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0 &&
          errno == ECONNREFUSED;
 }
+
+struct KeptSocket {
+  int original;
+  Descriptor duplicate;
+};
+
+std::mutex kept_sockets_mutex;
+std::vector<KeptSocket> kept_sockets;
 
 }  // namespace
 
@@ -199,6 +210,21 @@ size_t queued_bytes(int socket) {
   int unsent = 0;
   if (ioctl(socket, FIONREAD, &received) != 0 || ioctl(socket, TIOCOUTQ, &unsent) != 0) return 0;
   return static_cast<size_t>(received) + static_cast<size_t>(unsent);
+}
+
+void keep_open_until_exit(int socket) {
+  const std::lock_guard lock(kept_sockets_mutex);
+  kept_sockets.push_back({socket, Descriptor(::fcntl(socket, F_DUPFD_CLOEXEC, 0))});
+}
+
+bool is_kept_open(int socket) {
+  const std::lock_guard lock(kept_sockets_mutex);
+  return std::ranges::count(kept_sockets, socket, &KeptSocket::original) != 0;
+}
+
+void close_kept_sockets() {
+  const std::lock_guard lock(kept_sockets_mutex);
+  for (KeptSocket& socket : kept_sockets) socket.duplicate.close();
 }
 
 void ignore_sigpipe() {

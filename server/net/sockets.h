@@ -65,6 +65,15 @@ std::string listen_error(const ListenRequest& request, int error);
 // socket file of a process that has crashed, but no other file. The error is only the reason.
 Result<> bind_unix_socket(int socket, const std::string& path, uint32_t mode);
 
+// From now on, closing the descriptor `socket` leaves the socket open until close_kept_sockets().
+// A script may start the next server as soon as SHUTDOWN returns or the port is free. Any thread
+// may call these three functions.
+void keep_open_until_exit(int socket);
+// If true, the descriptor's owner must not announce the end of the connection in any other way.
+bool is_kept_open(int socket);
+// Closes the sockets in the order in which they were kept.
+void close_kept_sockets();
+
 // Makes a write to a connection that the other side closed return an error. Without this, a signal
 // would kill the process.
 void ignore_sigpipe();

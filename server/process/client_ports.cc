@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "server/command/core/version.h"
+#include "server/net/sockets.h"
 #include "server/replica/format/side_message.h"
 #include "server/sentinel/sentinel_session.h"
 #include "server/session/session.h"
@@ -138,7 +139,20 @@ void ClientPorts::hold_for_shutdown() {
   hold_ = Hold{.since_ms = uv_now(loop_), .for_shutdown = true};
 }
 
-void ClientPorts::stop(const std::function<void()>& done) {
+void ClientPorts::release_held() {
+  hold_.reset();
+  listener_->release_held();
+}
+
+void ClientPorts::stop(std::span<const uint64_t> waiting_clients,
+                       const std::function<void()>& done) {
+  // The clients of a cluster must be refused at once, so that they try another node.
+  if (replica_->members().all().size() == 1) {
+    for (const LoadingPort& port : share_ports()) keep_open_until_exit(port.request.shared_socket);
+  }
+  for (const uint64_t id : waiting_clients) {
+    if (const ClientState* client = find(id)) keep_open_until_exit(client->fd);
+  }
   // Only the leader parses the commands of proxied clients, so only it can find their safe points.
   const raft::NodeId leader = replica_->consensus().leader();
   if (leader != 0 && leader != config_.node_id && standalone_->proxied() != 0) {
@@ -180,10 +194,7 @@ void ClientPorts::propagate_leader_change() {
 void ClientPorts::seek_safe_points() {
   const Leadership& leadership = replica_->leadership();
   if (!hold_ && leadership.transfer_awaits_clients()) hold_ = Hold{.since_ms = uv_now(loop_)};
-  if (hold_ && !hold_->for_shutdown && !leadership.transferring()) {
-    hold_.reset();
-    listener_->release_held();
-  }
+  if (hold_ && !hold_->for_shutdown && !leadership.transferring()) release_held();
   if (hold_) {
     hold_->reached = listener_->hold_at_safe_points(/*standalone_only=*/!hold_->for_shutdown,
                                                     uv_now(loop_) - hold_->since_ms);

@@ -9,6 +9,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -43,11 +44,14 @@ class ClientPorts final : public ClientRegistry {
   std::vector<LoadingPort> share_ports() const;
   // Holds all connections at a safe point from now on, in preparation for stop().
   void hold_for_shutdown();
+  void release_held();
   // True once a leadership transfer or hold_for_shutdown() need not wait for any more clients.
   bool at_safe_point() const { return hold_ && hold_->reached; }
   // Asks the leader to close the connections that this node proxies, and closes all others.
   // Calls `done` when all connections have got their replies, or after --shutdown_grace_ms.
-  void stop(const std::function<void()>& done);
+  // The connections of `waiting_clients` stay open until the process exits, and so do the ports of
+  // a single node.
+  void stop(std::span<const uint64_t> waiting_clients, const std::function<void()>& done);
 
   // Call this whenever the node can serve data. Logs the line that Redis's tools wait for, once.
   void announce_ready();

@@ -11,7 +11,7 @@
 #include "server/process/loop/system_clocks.h"
 #include "server/process/node_storage.h"
 #include "server/process/restart_process.h"
-#include "server/process/startup/log_space.h"
+#include "server/process/startup/disk_budget.h"
 #include "server/process/startup/redis_data.h"
 #include "server/recovery/dump_reader.h"
 #include "server/settings/name_settings.h"

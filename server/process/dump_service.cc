@@ -1,19 +1,16 @@
 #include "server/process/dump_service.h"
 
-#include <fmt/format.h>
 #include <glog/logging.h>
-#include <sys/stat.h>
 
 #include <algorithm>
-#include <filesystem>
 #include <memory>
 #include <string_view>
 #include <utility>
 
-#include "server/command/info/info.h"
 #include "server/net/on_pool.h"
 #include "server/process/loop/system_clocks.h"
 #include "server/replica/group/used_ids.h"
+#include "storage/snapshot/rdb/rdb_file.h"
 
 namespace raftkv::server {
 namespace {
@@ -22,10 +19,19 @@ namespace {
 constexpr uint64_t kSaveRetryUs = 30'000'000;
 constexpr uint64_t kUpkeepRetryUs = 5'000'000;
 
-dev_t device_of(const std::string& path) {
-  struct stat file{};
-  ::stat(path.c_str(), &file);
-  return file.st_dev;
+// A save gives way to the log while syncs take longer than this.
+constexpr uint64_t kUrgentSyncUsMax = 100'000;
+
+RedisFiles::Content content_of_file(const std::string& path) {
+  return [path](const storage::WritePiece& write) -> Result<> {
+    auto file = RAFTKV_TRY(storage::RdbFile::open(path));
+    std::string piece(size_t{4} << 20, '\0');
+    while (true) {
+      const size_t bytes = RAFTKV_TRY(file.read(piece.data(), piece.size()));
+      if (bytes == 0) return {};
+      RAFTKV_TRY(write({piece.data(), bytes}));
+    }
+  };
 }
 
 }  // namespace
@@ -37,8 +43,9 @@ DumpService::DumpService(const Config& config, uv_loop_t* loop, TurnLoop& turns,
       turns_(turns),
       replica_(replica),
       storage_(storage),
-      log_reserve_bytes_(storage.log().free_bytes_needed() / 4 * 5),
       files_(std::move(files)),
+      can_save_beside_aof_(!files_.paths().dump.empty() &&
+                           files_.aof_path() == files_.paths().manifest()),
       required_index_(replica.consensus().status().last),
       saved_us_(monotonic_clock_us()) {
   const RedisFileRecord& record = files_.record();
@@ -46,9 +53,7 @@ DumpService::DumpService(const Config& config, uv_loop_t* loop, TurnLoop& turns,
   // The replay counts the writes after the snapshot, but those before it are unknown.
   if (replica_.snapshot_status().index > (is_recorded ? record.saved.index : 0)) writes_ = 1;
   // This start has disregarded the dump, which a backup job must not go on copying.
-  if (!is_recorded && !record.dump.seen.empty() && !config_.redis.save_points.empty() &&
-      keeps_dump())
-    ++requests_;
+  is_due_ = !is_recorded && !record.dump.seen.empty() && !config_.redis.save_points.empty();
   files_.record().clustered |= !UsedIds(replica_.consensus().membership().membership).empty();
   files_.remove_drafts();
   const Upkeep upkeep = wanted_upkeep();
@@ -84,27 +89,38 @@ void DumpService::advance() {
   const uint64_t commands = replica_.stats().commands_applied;
   writes_ += commands >= counted_commands_ ? commands - counted_commands_ : commands;
   counted_commands_ = commands;
+  replica_.dataset().lift_snapshot_limit(is_urgent());
   if (busy_) return;
-  if (const Upkeep upkeep = wanted_upkeep(); upkeep != upkeep_ && !stopping_) {
+  if (const Upkeep upkeep = wanted_upkeep(); upkeep != upkeep_ && !is_stopping()) {
     return run_in_background([this, upkeep] { return apply_upkeep(upkeep); },
                              std::bind_front(&DumpService::finish_upkeep, this, upkeep));
   }
-  if (served_ != requests_) advance_save();
+  is_due_ &= keeps_dump();
+  const bool is_wanted = is_stopping() ? stage_ == Stage::kFinalSave : is_due_ || has_requests();
+  if (save_ || is_wanted) advance_save();
+}
+
+// A backup job may sleep for a fixed time instead of waiting for the save. But an operator who has
+// chosen a rate limit may be protecting other users of the disk.
+bool DumpService::is_urgent() const {
+  return has_requests() && !config_.replica.snapshots.throttles_when_idle &&
+         storage_.writer().stats().last_sync_us < kUrgentSyncUsMax;
 }
 
 void DumpService::tick() {
-  if (stopping_) return;
+  if (is_stopping()) return;
   const uint64_t now_us = monotonic_clock_us();
   if (!upkeep_error_.empty() && now_us >= upkeep_retry_us_) upkeep_.reset();
-  const auto is_due = [&](const SavePoint& point) {
+  const auto is_reached = [&](const SavePoint& point) {
     return unsaved_writes() >= point.writes && (now_us - saved_us_) / 1'000'000 >= point.seconds;
   };
-  if (served_ != requests_ || now_us < save_retry_us_ || !keeps_dump() ||
-      std::ranges::none_of(config_.redis.save_points, is_due))
-    return;
-  if (!storage_.disk_full()) return static_cast<void>(request());
-  // The snapshot would take the last of the log's reserve.
-  status_.error = "the disk is full";
+  // A job that copies the append-only files expects recent data, even with save "".
+  const bool is_due = config_.redis.save_points.empty() && saves_beside_aof()
+                          ? std::ranges::any_of(kDefaultSavePoints, is_reached)
+                          : std::ranges::any_of(config_.redis.save_points, is_reached);
+  if (!is_due || save_ || now_us < save_retry_us_ || !keeps_dump()) return;
+  is_due_ = true;
+  turns_.request_turn();
 }
 
 // --- upkeep --------------------------------------------------------------------------------------
@@ -119,8 +135,13 @@ Result<> DumpService::apply_upkeep(const Upkeep& upkeep) {
   RedisFileRecord& record = files_.record();
   record.clustered |= upkeep.clustered;
   // Files from an earlier stop become outdated even if appendonly is off now.
-  if (upkeep.append_only || record.aof.is_own(files_.aof_fingerprint()))
-    RAFTKV_TRY(files_.invalidate_aof());
+  const bool invalidates = upkeep.append_only || record.aof.is_own(files_.aof_fingerprint());
+  const Result<> invalidated = invalidates ? files_.invalidate_aof() : Result<>();
+  invalidation_failed_ =
+      !invalidated && may_exist(files_.aof_path()) && !files_.aof_is_placeholder();
+  RAFTKV_TRY(invalidated);
+  if (!upkeep.append_only || upkeep.withdraws_dump) files_.remove_last_dump();
+  lacks_last_dump_ = !may_exist(files_.paths().last_dump());
   RAFTKV_TRY(files_.store_record());
   return upkeep.withdraws_dump ? files_.withdraw_dump() : Result<>();
 }
@@ -128,7 +149,10 @@ Result<> DumpService::apply_upkeep(const Upkeep& upkeep) {
 void DumpService::finish_upkeep(const Upkeep& upkeep, const Result<>& result) {
   upkeep_ = upkeep;
   upkeep_retry_us_ = monotonic_clock_us() + kUpkeepRetryUs;
-  if (upkeep.withdraws_dump && served_ == requests_) status_.error.clear();
+  if (upkeep.withdraws_dump && !has_requests()) status_.error.clear();
+  is_due_ |= result && lacks_last_dump_ && saves_beside_aof();
+  // A cluster must not stop because of one node's files, and can go back only by an export.
+  has_valid_aof_ = invalidation_failed_ && !upkeep.clustered;
   const std::string error = result ? "" : result.error().text;
   if (std::exchange(upkeep_error_, error) != error && !result)
     LOG(ERROR) << "could not mark Redis's files as outdated: " << error;
@@ -136,7 +160,9 @@ void DumpService::finish_upkeep(const Upkeep& upkeep, const Result<>& result) {
 
 // --- saving --------------------------------------------------------------------------------------
 
+// An automatic save is slow, and its end would tell a job that polls LASTSAVE to copy too early.
 uint64_t DumpService::request() {
+  if (save_ && !has_requests() && !is_stopping()) cancelled_ = true;
   turns_.request_turn();
   return ++requests_;
 }
@@ -149,7 +175,7 @@ std::optional<Result<>> DumpService::outcome(uint64_t request) const {
 SnapshotStatus DumpService::status() const {
   SnapshotStatus status = status_;
   status.in_progress = save_.has_value();
-  status.requested = served_ != requests_;
+  status.requested = is_due_ || has_requests();
   status.keys_done = replica_.snapshot_status().keys_done;
   status.keys_total = replica_.snapshot_status().keys_total;
   return status;
@@ -158,29 +184,16 @@ SnapshotStatus DumpService::status() const {
 void DumpService::advance_save() {
   if (!save_) {
     save_ = Save{.request = requests_,
-                 .dump = !stopping_ || dumps_at_shutdown_,
-                 .aof = stopping_ && is_append_only()};
+                 .dump = !is_stopping() || dumps_at_shutdown_,
+                 .aof = is_stopping() && is_append_only()};
+    is_due_ = false;
     status_.began_wall_us = wall_clock_us();
   }
-  if (cancelled_) return finish_save(wrong("the node is stopping"));
+  if (cancelled_) return finish_save({});
   const DatasetLifecycle& dataset = replica_.dataset();
   if (dataset.diverged() || dataset.waits_to_skip())
     return finish_save(wrong("the data is not usable"));
-  if (!save_->snapshot) {
-    if (dataset.loading()) return;
-    // After a crash, the last acknowledged writes are applied only once this node leads again.
-    if (is_alone() &&
-        replica_.state().applied_index() < std::max<raft::Index>(required_index_, 1)) {
-      if (storage_.disk_full()) finish_save(wrong("the disk is full"));
-      return;
-    }
-    auto snapshot = SaveWait::begin(replica_);
-    if (!snapshot) return finish_save(wrong("the disk has too little free space for a snapshot"));
-    save_->snapshot.emplace(*std::move(snapshot));
-    // Writes in flight are counted already, but the snapshot may lack them.
-    save_->writes =
-        writes_ - (writes_ > saved_writes_ && !replica_.state().databases().undo().empty() ? 1 : 0);
-  }
+  if (!save_->snapshot && !begin_snapshot()) return;
   const bool was_requested = replica_.snapshot_status().requested;
   if (!save_->snapshot->over(replica_)) {
     if (replica_.snapshot_status().requested != was_requested) turns_.request_turn();
@@ -191,103 +204,162 @@ void DumpService::advance_save() {
   write_files();
 }
 
+// False if the save must wait, or has failed.
+bool DumpService::begin_snapshot() {
+  if (replica_.dataset().loading()) return false;
+  const raft::Index applied = replica_.state().applied_index();
+  // After a crash, the last acknowledged writes are applied only once this node leads again. At a
+  // stop, the writes in flight will still be acknowledged.
+  const bool lacks_writes = applied == 0 || (is_alone() && applied < required_index_) ||
+                            (is_stopping() && !replica_.is_drained());
+  // Somebody who asks for a save on a full disk may not get another chance.
+  if (storage_.disk_full() && (lacks_writes || !(has_requests() || is_stopping()))) {
+    finish_save(wrong("the disk is full"));
+    return false;
+  }
+  if (lacks_writes) return false;
+  const SnapshotStatus& status = replica_.snapshot_status();
+  const bool adds_snapshot = status.index < applied && !status.in_progress && !status.requested;
+  if (adds_snapshot && !is_stopping() && !storage_.disk_full() &&
+      !std::exchange(save_->has_room, true)) {
+    const uint64_t bytes = replica_.dataset().snapshots().next_snapshot_bytes(replica_.state());
+    run_in_background(
+        [bytes, directory = config_.data_dir] {
+          return await_room(directory + "/snapshots", bytes, directory, LogReserve::kForWrites);
+        },
+        [this](const Result<>& room) {
+          if (!room) finish_save(room);
+        });
+    return false;
+  }
+  save_->snapshot.emplace(replica_);
+  // Writes in flight are counted already, but the snapshot may lack them.
+  save_->writes = writes_ - (writes_ > saved_writes_ && !replica_.is_drained() ? 1 : 0);
+  return true;
+}
+
 void DumpService::write_files() {
   const SnapshotManager& snapshots = replica_.dataset().snapshots();
   const SavedPosition position{snapshots.shard_id(), snapshots.newest().index};
   const auto snapshot =
       storage_.snapshots().store().open({.term = snapshots.newest().term, .index = position.index});
   if (!snapshot) return finish_save(std::unexpected(snapshot.error()));
-  const auto work = [this, position, file = *snapshot, dump = save_->dump, aof = save_->aof,
-                     may_yield = stopping_ && writes_ == 0]() -> Result<> {
-    const auto aof_content = [&](const storage::WritePiece& write) {
-      return convert(*file, files_.aof_path(), write);
+  const LogReserve reserve = is_stopping() ? LogReserve::kForRestart : LogReserve::kForWrites;
+  const auto work = [this, position, reserve, file = *snapshot, dump = save_->dump,
+                     aof = save_->aof, may_yield = is_stopping() && writes_ == 0,
+                     last_dump = saves_beside_aof() && !is_stopping()]() -> Result<> {
+    const RedisPaths& paths = files_.paths();
+    // The snapshot is converted only once. Further files are copies of the first.
+    RedisFiles::Content content = [&](const storage::WritePiece& write) {
+      storage::SnapshotFileSource source(*file);
+      return storage::rewrite_as_dump(source, files_.record().rdb_version, write);
     };
-    const auto dump_content = [&](const storage::WritePiece& write) {
-      return convert(*file, files_.paths().dump, write);
+    const auto content_for = [&](const std::string& path) {
+      return within_budget(content, path, file->size(), reserve);
     };
-    if (aof) RAFTKV_TRY(files_.write_aof(aof_content, position));
+    if (aof) {
+      RAFTKV_TRY(files_.write_aof(content_for(files_.aof_path()), position));
+      LOG(INFO) << "saved the append-only files";
+      content = content_of_file(RAFTKV_TRY(files_.aof_parts()).front());
+    }
     if (!dump) return {};
     // A Redis that has outlived this node's start may have newer data, which the next start
     // imports.
     if (may_yield && files_.dump_is_unknown()) {
-      LOG(WARNING) << "leaving " << files_.paths().dump << " unchanged, because another program "
-                   << "has written it, and this node has had no writes";
+      LOG(WARNING) << "leaving " << paths.dump << " unchanged, because another program has written "
+                   << "it, and this node has had no writes";
       return {};
     }
-    RAFTKV_TRY(files_.write_dump(dump_content, position));
-    LOG(INFO) << "saved " << files_.paths().dump;
-    return {};
+    RAFTKV_TRY(files_.write_dump(content_for(paths.dump), position));
+    LOG(INFO) << "saved " << paths.dump;
+    if (!last_dump) return {};
+    content = content_of_file(paths.dump);
+    return files_.write_last_dump(content_for(paths.last_dump()));
   };
   run_in_background(work, std::bind_front(&DumpService::finish_save, this));
 }
 
-Result<> DumpService::convert(const storage::SnapshotFile& snapshot, const std::string& path,
-                              const storage::WritePiece& write) const {
-  const std::string directory = ("." / std::filesystem::path(path)).parent_path();
-  const uint64_t reserve =
-      device_of(directory) == device_of(files_.paths().data_dir) ? log_reserve_bytes_ : 0;
-  const auto check_room = [&](uint64_t bytes) -> Result<> {
-    std::error_code error;
-    const uint64_t free = std::filesystem::space(directory, error).available;
-    if (error || free >= reserve + bytes) return {};
-    return wrong(fmt::format(
-        "{} needs about {} of disk space, but only {} is free, and {} is reserved for the log",
-        path, human_bytes(snapshot.size()), human_bytes(free), human_bytes(reserve)));
+RedisFiles::Content DumpService::within_budget(RedisFiles::Content content, std::string path,
+                                               uint64_t bytes, LogReserve reserve) const {
+  return [=, this](const storage::WritePiece& write) -> Result<> {
+    const std::string& data_dir = files_.paths().data_dir;
+    RAFTKV_TRY(await_room(path, bytes, data_dir, reserve));
+    return content([&](std::string_view piece) -> Result<> {
+      if (cancelled_) return wrong("the save was cancelled");
+      RAFTKV_TRY(await_room(path, piece.size(), data_dir, reserve));
+      bytes_written_ += piece.size();
+      return write(piece);
+    });
   };
-  RAFTKV_TRY(check_room(snapshot.size()));
-  storage::SnapshotFileSource source(snapshot);
-  return storage::rewrite_as_dump(source, files_.record().rdb_version,
-                                  [&](std::string_view piece) -> Result<> {
-                                    if (cancelled_) return wrong("the node is stopping");
-                                    RAFTKV_TRY(check_room(piece.size()));
-                                    bytes_written_ += piece.size();
-                                    return write(piece);
-                                  });
 }
 
 void DumpService::finish_save(const Result<>& result) {
   const Save save = *std::exchange(save_, std::nullopt);
+  if (!keeps_dump()) upkeep_.reset();  // the leadership was lost meanwhile
+  turns_.request_turn();
+  if (cancelled_.exchange(false)) return;
+  if (stage_ == Stage::kFinalSave) {
+    stage_ = Stage::kStopped;
+    shutdown_outcome_ = result;
+  }
+  LOG_IF(ERROR, !result) << "could not save Redis's files: " << result.error()
+                         << ". The node's own data is not affected";
+  if (!save.dump) return;
   served_ = save.request;
   last_outcome_ = result;
   const uint64_t wall_us = wall_clock_us();
   status_.took_us = wall_us - std::min(wall_us, status_.began_wall_us);
   status_.error = result ? "" : result.error().text;
-  if (!keeps_dump()) upkeep_.reset();  // the leadership was lost meanwhile
-  turns_.request_turn();
   if (!result) {
     ++status_.failures;
     save_retry_us_ = monotonic_clock_us() + kSaveRetryUs;
-    LOG(ERROR) << "could not save Redis's files: " << result.error()
-               << ". The node's own data is not affected";
     return;
   }
   ++status_.saves;
   status_.saved_wall_us = wall_us;
   saved_us_ = monotonic_clock_us();
   saved_writes_ = save.writes;
-  LOG_IF(INFO, save.aof) << "saved the append-only files";
 }
 
 // --- the shutdown --------------------------------------------------------------------------------
 
-void DumpService::begin_shutdown(bool may_save) {
-  stopping_ = true;
-  dumps_at_shutdown_ |= may_save && !config_.redis.save_points.empty();
+bool DumpService::begin_shutdown(ShutdownRequest::Save dump) {
+  using enum ShutdownRequest::Save;
+  cancelled_ = save_.has_value();
+  turns_.request_turn();
+  dumps_at_shutdown_ =
+      dump == kAlways || (dump == kAsConfigured && !config_.redis.save_points.empty());
   // The other members go on without this node, so its files would be outdated at once.
-  if (wanted_upkeep().clustered || (!dumps_at_shutdown_ && !is_append_only())) {
-    cancelled_ = true;
-    return turns_.request_turn();
-  }
+  const bool saves = !wanted_upkeep().clustered && (dumps_at_shutdown_ || is_append_only());
+  stage_ = saves ? Stage::kFinalSave : Stage::kStopped;
+  shutdown_outcome_ = {};
   required_index_ = replica_.consensus().status().last;
-  replica_.dataset().lift_snapshot_limit();
-  LOG(INFO) << "saving Redis's files before exiting";
-  saves_at_shutdown_ = true;
-  request();
+  LOG_IF(INFO, saves) << "saving Redis's files before exiting";
+  return saves;
 }
 
 std::optional<Result<>> DumpService::shutdown_outcome() const {
-  if (busy_ || served_ != requests_) return std::nullopt;
-  return saves_at_shutdown_ ? last_outcome_ : Result<>();
+  if (stage_ != Stage::kStopped || busy_) return std::nullopt;
+  return shutdown_outcome_;
+}
+
+void DumpService::cancel_shutdown() {
+  stage_ = Stage::kResuming;
+  const Upkeep upkeep = wanted_upkeep();
+  run_in_background(
+      [this, upkeep] {
+        const Result<> applied = apply_upkeep(upkeep);
+        // That file may be the base that the final save has written into the log's reserve.
+        const std::string& data_dir = files_.paths().data_dir;
+        if (upkeep.append_only &&
+            !await_room(files_.paths().last_dump(), 0, data_dir, LogReserve::kForWrites))
+          files_.remove_last_dump();
+        return applied;
+      },
+      [this, upkeep](const Result<>& result) {
+        stage_ = Stage::kServing;
+        finish_upkeep(upkeep, result);
+      });
 }
 
 }  // namespace raftkv::server

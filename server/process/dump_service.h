@@ -12,9 +12,11 @@
 #include <string>
 
 #include "base/error.h"
+#include "server/command/core/node_control.h"
 #include "server/command/core/persistence.h"
 #include "server/process/loop/turn_loop.h"
 #include "server/process/node_storage.h"
+#include "server/process/startup/disk_budget.h"
 #include "server/recovery/redis_files.h"
 #include "server/session/save_wait.h"
 #include "server/settings/config.h"
@@ -39,21 +41,31 @@ class DumpService final : public RedisDump {
     return status_.error.empty() ? upkeep_error_ : status_.error;
   }
 
-  // Begins to write the last files. Call this once clients can no longer write. `may_save` is false
-  // after SHUTDOWN NOSAVE.
-  void begin_shutdown(bool may_save);
-  // After begin_shutdown(): nothing until the files are written.
+  // True if the append-only files could not be invalidated, so that writes must be refused.
+  bool has_valid_aof() const { return has_valid_aof_; }
+  // As in Redis, FLUSHALL causes a save if there are save points.
+  void on_flushall() { is_due_ |= !config_.redis.save_points.empty(); }
+
+  // Ends any save. True if the final save begins, in which case no write may start any more.
+  bool begin_shutdown(ShutdownRequest::Save dump);
+  // Nothing until begin_shutdown() was called, and the files are written.
   std::optional<Result<>> shutdown_outcome() const;
+  // After the final save has failed: prepares the files for further writes.
+  void cancel_shutdown();
+  // True from begin_shutdown() until cancel_shutdown() has finished.
+  bool is_stopping() const { return stage_ != Stage::kServing; }
   uint64_t bytes_written() const { return bytes_written_; }  // to all files so far
 
   uint64_t request() override;
   std::optional<Result<>> outcome(uint64_t request) const override;
-  void request_at_shutdown() override { dumps_at_shutdown_ = true; }
+  bool has_requests() const override { return served_ != requests_; }
   SnapshotStatus status() const override;
   uint64_t unsaved_writes() const override { return writes_ - saved_writes_; }
   bool is_append_only() const override { return config_.redis.appendonly; }
+  bool saves_beside_aof() const override { return is_append_only() && can_save_beside_aof_; }
 
  private:
+  enum class Stage : uint8_t { kServing, kFinalSave, kStopped, kResuming };
   // What the state of the node requires of the files, apart from saves.
   struct Upkeep {
     bool clustered = false;
@@ -66,6 +78,7 @@ class DumpService final : public RedisDump {
     uint64_t writes = 0;   // writes_ when it began
     bool dump = true;
     bool aof = false;
+    bool has_room = false;  // for the snapshot
     std::optional<SaveWait> snapshot{};
   };
 
@@ -75,7 +88,9 @@ class DumpService final : public RedisDump {
   }
   Upkeep wanted_upkeep() const;
   void finish_upkeep(const Upkeep& upkeep, const Result<>& result);
+  bool is_urgent() const;
   void advance_save();
+  bool begin_snapshot();
   void write_files();
   void finish_save(const Result<>& result);
   void run_in_background(std::function<Result<>()> work,
@@ -83,28 +98,34 @@ class DumpService final : public RedisDump {
 
   // On the thread pool.
   Result<> apply_upkeep(const Upkeep& upkeep);
-  Result<> convert(const storage::SnapshotFile& snapshot, const std::string& path,
-                   const storage::WritePiece& write) const;
+  RedisFiles::Content within_budget(RedisFiles::Content content, std::string path, uint64_t bytes,
+                                    LogReserve reserve) const;
 
   const Config& config_;
   uv_loop_t* const loop_;
   TurnLoop& turns_;
   Replica& replica_;
   NodeStorage& storage_;
-  const uint64_t log_reserve_bytes_;
 
-  RedisFiles files_;  // belongs to the thread pool while busy_
+  // These three belong to the thread pool while busy_.
+  RedisFiles files_;
+  bool invalidation_failed_ = false;
+  bool lacks_last_dump_ = false;
+
+  const bool can_save_beside_aof_;
   bool busy_ = false;
-  std::atomic<bool> cancelled_ = false;
+  std::atomic<bool> cancelled_ = false;  // save_ is superseded, or no longer wanted
   mutable std::atomic<uint64_t> bytes_written_ = 0;
 
   std::optional<Upkeep> upkeep_;  // the last one that was attempted
   std::string upkeep_error_;
   uint64_t upkeep_retry_us_ = 0;
+  bool has_valid_aof_ = false;
 
   raft::Index required_index_;  // a single node saves nothing older
   uint64_t requests_ = 0;
   uint64_t served_ = 0;
+  bool is_due_ = false;  // an automatic save
   std::optional<Save> save_;
   Result<> last_outcome_;
   SnapshotStatus status_;
@@ -114,9 +135,9 @@ class DumpService final : public RedisDump {
   uint64_t writes_ = 0;
   uint64_t saved_writes_ = 0;
 
-  bool stopping_ = false;
+  Stage stage_ = Stage::kServing;
   bool dumps_at_shutdown_ = false;
-  bool saves_at_shutdown_ = false;
+  Result<> shutdown_outcome_;
 };
 
 }  // namespace raftkv::server

@@ -34,12 +34,19 @@ GracefulShutdown::GracefulShutdown(const Config& config, TurnLoop& turns,
       process_(process),
       close_(std::move(close)) {}
 
-void GracefulShutdown::request(bool may_save) {
+void GracefulShutdown::request(const ShutdownRequest& request) {
+  using enum ShutdownRequest::Save;
   const bool first = !std::exchange(process_.stopping, true);
-  may_save_ = may_save && first;
-  if (first) service_manager_.stopping();
-  if (first) may_dump_ = may_save;
+  may_save_ = first && request.save != kNever;
+  if (first || request.save == kAlways) dump_ = request.save;
+  if (request.client != 0) waiting_clients_.push_back(request.client);
+  if (request.force) make_irrevocable();
   if (phase_ <= Phase::kSaving) turns_.request_turn();
+}
+
+// systemd kills a service that has announced its stop, but keeps running.
+void GracefulShutdown::make_irrevocable() {
+  if (!std::exchange(is_irrevocable_, true)) service_manager_.stopping();
 }
 
 uint64_t GracefulShutdown::deadline_us() const {
@@ -62,7 +69,6 @@ void GracefulShutdown::begin_saving() {
                "again to skip the snapshot";
   save_.emplace(*std::move(save));
   save_wait_.emplace(monotonic_clock_us(), /*extensible=*/service_manager_.present());
-  dataset.lift_snapshot_limit();
   replica_->leadership().transfer(0);  // the snapshot would delay a leader's clients
   turns_.request_turn();
 }
@@ -87,22 +93,25 @@ uint64_t GracefulShutdown::progress() const {
 void GracefulShutdown::begin_transfer() {
   phase_ = Phase::kTransferringLeadership;
   replica_->executor().stop_script(kStoppingError);
-  if (auto& sentinel = client_ports_.sentinel()) sentinel->stop();
+  if (auto& sentinel = client_ports_.sentinel()) sentinel->set_stopping(true);
   transfer_deadline_us_ = monotonic_clock_us() + 2 * config_.replica.raft.election_timeout_us +
                           kSlowTransferUs + config_.clients.safe_point_timeout_ms * 1000;
   transferring_ = replica_->leadership().transfer(0);
 }
 
 void GracefulShutdown::advance() {
+  replica_->dataset().lift_snapshot_limit(true);
   if (phase_ == Phase::kServing) begin_saving();
   if (phase_ == Phase::kSaving) {
     if (waits_for_snapshot()) return;
     begin_transfer();
   }
   if (phase_ == Phase::kRedirecting) return wait_for_quiet();
-  if (phase_ == Phase::kAwaitingSafePoint && client_ports_.at_safe_point()) return drain_clients();
+  if (phase_ == Phase::kAwaitingSafePoint && client_ports_.at_safe_point())
+    return begin_final_save();
   if (phase_ == Phase::kAwaitingAcks) return wait_for_acks();
   if (phase_ == Phase::kWritingRedisFiles) return wait_for_redis_files();
+  if (phase_ == Phase::kResuming && !dumps_->is_stopping()) return resume();
   if (phase_ != Phase::kTransferringLeadership) return;
   // Another script may have begun while the transfer was waiting for the clients.
   if (replica_->leadership().transfer_holds_writes())
@@ -126,16 +135,51 @@ void GracefulShutdown::wait_for_quiet() {
     quiet_since_us_ = now;
   }
   if (transferring_ && now < std::min(quiet_since_us_ + kQuietUs, redirect_deadline_us_)) return;
-  if (!replica_->is_leader()) return drain_clients();
+  if (!replica_->is_leader()) return begin_final_save();
   // No other node has taken over, so clients are still writing here.
   phase_ = Phase::kAwaitingSafePoint;
   client_ports_.hold_for_shutdown();
 }
 
+void GracefulShutdown::begin_final_save() {
+  if (!dumps_) return drain_clients();
+  phase_ = Phase::kWritingRedisFiles;
+  if (dumps_->begin_shutdown(dump_)) {
+    // Not every connection is held: a sidecar proxy's is not, nor one whose command waits.
+    replica_->pause().hold_for_shutdown(true);
+    replica_->executor().stop_script(kStoppingError);
+  }
+  wait_for_redis_files();
+}
+
+void GracefulShutdown::wait_for_redis_files() {
+  const std::optional<Result<>> outcome = dumps_->shutdown_outcome();
+  if (!outcome) return;
+  if (*outcome || is_irrevocable_) return drain_clients();
+  phase_ = Phase::kResuming;
+  dumps_->cancel_shutdown();
+}
+
+void GracefulShutdown::resume() {
+  phase_ = Phase::kServing;
+  turns_.request_turn();
+  if (is_irrevocable_) return;  // a signal has arrived meanwhile, so the shutdown begins again
+  LOG(WARNING) << "SHUTDOWN failed, so this node keeps serving. To exit without current files for "
+                  "Redis, use SHUTDOWN FORCE";
+  ++failures_;
+  process_.stopping = false;
+  waiting_clients_.clear();
+  save_.reset();
+  if (auto& sentinel = client_ports_.sentinel()) sentinel->set_stopping(false);
+  replica_->pause().hold_for_shutdown(false);
+  client_ports_.release_held();
+}
+
 void GracefulShutdown::drain_clients() {
   phase_ = Phase::kDraining;
   replica_->sidecar_links().stop();
-  client_ports_.stop([this] {
+  make_irrevocable();
+  client_ports_.stop(waiting_clients_, [this] {
     phase_ = Phase::kAwaitingAcks;
     acks_deadline_us_ = monotonic_clock_us() + kPublishAckTimeoutUs;
     turns_.request_turn();
@@ -145,13 +189,6 @@ void GracefulShutdown::drain_clients() {
 
 void GracefulShutdown::wait_for_acks() {
   if (replica_->pub_sub().awaits_acks() && monotonic_clock_us() < acks_deadline_us_) return;
-  phase_ = Phase::kWritingRedisFiles;
-  if (dumps_) dumps_->begin_shutdown(may_dump_);
-  wait_for_redis_files();
-}
-
-void GracefulShutdown::wait_for_redis_files() {
-  if (dumps_ && !dumps_->shutdown_outcome()) return;
   phase_ = Phase::kClosing;
   close_();
 }

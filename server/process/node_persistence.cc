@@ -40,22 +40,53 @@ std::map<std::string, uint64_t> bytes_by_entry(const std::filesystem::path& dire
   return bytes;
 }
 
+using PlacesBySize = std::multimap<uint64_t, std::string, std::greater<>>;
+
 // "2.10G outside the data directory, 557.00M in log, 1.00M in snapshots"
-std::string describe_disk_contents(const std::string& directory, uint64_t used_bytes) {
+std::string describe_largest(const PlacesBySize& largest) {
   constexpr size_t kPartsMax = 4;
   constexpr uint64_t kPartBytesMin = uint64_t{1} << 20;
-  std::multimap<uint64_t, std::string, std::greater<>> largest;
-  for (const auto& [name, bytes] : bytes_by_entry(directory)) {
-    largest.emplace(bytes, "in " + name);
-    used_bytes -= std::min(used_bytes, bytes);
-  }
-  largest.emplace(used_bytes, "outside the data directory");
   std::vector<std::string> parts;
   for (const auto& [bytes, place] : largest) {
     if (bytes < kPartBytesMin || parts.size() == kPartsMax) break;
     parts.push_back(human_bytes(bytes) + " " + place);
   }
   return fmt::format("{}", fmt::join(parts, ", "));
+}
+
+std::string describe_disk_contents(const std::string& directory, uint64_t used_bytes) {
+  PlacesBySize largest;
+  for (const auto& [name, bytes] : bytes_by_entry(directory)) {
+    largest.emplace(bytes, "in " + name);
+    used_bytes -= std::min(used_bytes, bytes);
+  }
+  largest.emplace(used_bytes, "outside the data directory");
+  return describe_largest(largest);
+}
+
+// Names the files and directories whose paths begin with one of `prefixes`, if they take much
+// space.
+std::string describe_preserved_files(const std::vector<std::string>& prefixes,
+                                     uint64_t free_bytes) {
+  namespace fs = std::filesystem;
+  constexpr uint64_t kBytesMin = uint64_t{64} << 20;
+  PlacesBySize largest;
+  uint64_t total = 0;
+  for (const fs::path prefix : prefixes) {
+    std::error_code error;
+    for (fs::directory_iterator it(("." / prefix).parent_path(), error), end; !error && it != end;
+         it.increment(error)) {
+      if (!it->path().filename().string().starts_with(prefix.filename().string())) continue;
+      std::error_code not_a_file;
+      uint64_t bytes = it->file_size(not_a_file);
+      if (not_a_file) bytes = 0;
+      for (const auto& [name, part] : bytes_by_entry(it->path())) bytes += part;
+      largest.emplace(bytes, "in " + it->path().lexically_normal().string());
+      total += bytes;
+    }
+  }
+  if (total < std::max(kBytesMin, free_bytes / 10)) return "";
+  return fmt::format("{}, including {}", human_bytes(total), describe_largest(largest));
 }
 
 // True if `files` include a snapshot from which a restart could replay a log that begins at
@@ -74,6 +105,8 @@ struct NodePersistence::DiskSample {
   Result<SnapshotSurvey> survey{};
   std::optional<uint64_t> free_bytes{};
   std::string contents{};
+  std::vector<std::string> preserved_prefixes{};  // empty: this sample skips those files
+  std::string preserved{};
 
   bool snapshot_is_missing() const {
     return snapshot.index != 0 && survey && !survey->sizes.contains(snapshot);
@@ -157,12 +190,24 @@ void NodePersistence::report_disk_space(bool full) {
            : fmt::format("the disk containing {} has free space again", config_.data_dir));
 }
 
+// How the paths of old data begin, which the node has set aside and never deletes.
+std::vector<std::string> NodePersistence::preserved_prefixes() const {
+  std::vector<std::string> prefixes{config_.data_dir + "/removed-"};
+  if (!dumps_) return prefixes;
+  const RedisOptions& redis = config_.given.redis();
+  for (const std::string& name : {redis.dbfilename, redis.appendfilename})
+    prefixes.push_back(redis.in_dir(name + ".original"));
+  return prefixes;
+}
+
 // Uses the thread pool, because a network file system may hang.
 void NodePersistence::sample_disk() {
   if (std::exchange(sampling_disk_, true)) return;
   const raft::SnapshotMeta& newest = replica_->dataset().snapshots().newest();
   const auto sample = std::make_shared<DiskSample>(DiskSample{
       {.term = newest.term, .index = newest.index}, replica_->consensus().first_index()});
+  constexpr uint64_t kSamplesPerScan = 60;  // `dir` may have many files
+  if (disk_samples_++ % kSamplesPerScan == 0) sample->preserved_prefixes = preserved_prefixes();
   snapshot_sizes_.try_emplace(sample->snapshot, snapshot_status().bytes);
   on_pool(
       loop_,
@@ -173,12 +218,14 @@ void NodePersistence::sample_disk() {
         const std::filesystem::space_info space = std::filesystem::space(directory, error);
         if (error) return;
         sample->free_bytes = space.available;
+        sample->preserved = describe_preserved_files(sample->preserved_prefixes, space.available);
         if (space.available >= kLowDiskBytes) return;
         sample->contents = describe_disk_contents(directory, space.capacity - space.free);
       },
       [this, sample] {
         sampling_disk_ = false;
-        if (!process_.stopping) on_disk_sample(*sample);
+        // The final save may need the space of the older snapshot.
+        if (!process_.stopping || (dumps_ && !dumps_->shutdown_outcome())) on_disk_sample(*sample);
       });
 }
 
@@ -192,6 +239,7 @@ void NodePersistence::on_disk_sample(const DiskSample& sample) {
   process_.disk_needed_bytes =
       storage_.log().free_bytes_needed() + storage_.snapshots().refused_bytes();
   process_.disk_contents = sample.contents;
+  if (!sample.preserved_prefixes.empty()) process_.preserved_files = sample.preserved;
   if (!process_.files_lost) report_disk_space(storage_.disk_full());
   // Until the newest snapshot is loaded, it may turn out to be damaged, and older files be needed.
   if (replica_->dataset().awaits_snapshot()) return;

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "base/error.h"
 #include "server/command/core/persistence.h"
@@ -64,6 +65,7 @@ class NodePersistence final : public Persistence {
 
   void report_lost_files();
   void report_disk_space(bool full);
+  std::vector<std::string> preserved_prefixes() const;
   void sample_disk();
   void on_disk_sample(const DiskSample& sample);
   void on_snapshot_survey(const DiskSample& sample, const SnapshotSurvey& survey);
@@ -83,6 +85,7 @@ class NodePersistence final : public Persistence {
   std::optional<DumpService> dumps_;
   SnapshotSizes snapshot_sizes_;  // at the last sample
   uint64_t full_syncs_ = 0;       // at the last tick
+  uint64_t disk_samples_ = 0;
   bool disk_full_reported_ = false;
   bool log_loss_reported_ = false;
   bool sampling_disk_ = false;  // on the thread pool

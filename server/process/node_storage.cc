@@ -11,7 +11,7 @@
 
 #include "server/command/info/info.h"
 #include "server/process/restart_process.h"
-#include "server/process/startup/log_space.h"
+#include "server/process/startup/disk_budget.h"
 #include "server/replica/dataset/recover_log.h"
 #include "server/settings/machine_memory.h"
 #include "server/settings/stagger.h"

@@ -99,6 +99,8 @@ void ReplicaEnvironment::flush_applied(const Flush& flush) {
   // Only the leader reports a flush, so that it appears once, and not when it is replayed at
   // startup.
   if (replica_->consensus().leading() && flush.index > replica_->dataset().load_until()) {
+    if (auto& dumps = persistence_.dumps(); dumps && (flush.command->flags & kFlushesAllDatabases))
+      dumps->on_flushall();
     watch_.on_flush(upper_word(flush.command->name), flush.client, flush.index,
                     replica_->monotonic_us());
   }

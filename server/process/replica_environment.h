@@ -77,6 +77,9 @@ class ReplicaEnvironment final : public ReplicaPorts, public ReplicaEvents {
     return storage_.log().takes_small_writes() && !files_lost();
   }
   bool files_lost() const override { return storage_.files_lost(); }
+  bool has_valid_aof() const override {
+    return persistence_.dumps() && persistence_.dumps()->has_valid_aof();
+  }
 
   void membership_changed(const MembershipStatus& membership,
                           const std::vector<Member>& members) override;

@@ -195,7 +195,7 @@ void Server::start_timer_and_signals() {
       kTickIntervalMs);
   const auto on_signal = [](uv_signal_t* signal, int number) {
     LOG(INFO) << "received signal " << number << "; shutting down";
-    static_cast<Server*>(signal->data)->request_shutdown(/*may_save=*/true);
+    static_cast<Server*>(signal->data)->request_shutdown({});
   };
   uv_signal_init(&loop_, &sigterm_);
   uv_signal_start(&sigterm_, on_signal, SIGTERM);
@@ -268,8 +268,8 @@ void Server::log_start() {
       << "this configuration disables persistence in Redis, but RaftKV stores all data on disk, "
          "and keeps it across restarts";
   LOG_IF(WARNING, config_.redis.keeps_files && config_.redis.appendonly)
-      << "the append-only files have data only while this node is stopped; backup jobs must run "
-         "BGSAVE and copy the dump instead";
+      << "Redis can load the append-only files only after a clean stop. While this node runs, a "
+         "copy of their directory has the last dump instead";
   if (status_.port() != 0) {
     LOG(INFO) << "serving metrics, health checks and the status page at "
               << (config_.tls.mode == TlsMode::kOff ? "http://" : "https://")

@@ -92,7 +92,8 @@ class Server final : private NodeControl {
   const EventLog& events() const override { return process_.events; }
   std::vector<Finding> cluster_findings() const override;
   void release_memory() override;
-  void request_shutdown(bool may_save) override { shutdown_.request(may_save); }
+  void request_shutdown(const ShutdownRequest& request) override { shutdown_.request(request); }
+  uint64_t failed_shutdowns() const override { return shutdown_.failures(); }
 
   void start_timer_and_signals();
   Result<> bind_ports();

@@ -192,16 +192,6 @@ Result<> rename_draft(const std::string& path) {
   return sync_parent(path);
 }
 
-// A failure is not fatal, because the directory may be on another file system.
-void link_last_dump(const std::string& dump, const RedisPaths& paths) {
-  if (!may_exist(paths.manifest())) return;
-  const std::string name = paths.last_dump_link();
-  const std::string draft = name + kDraftSuffix;
-  ::unlink(draft.c_str());
-  if (::link(dump.c_str(), draft.c_str()) != 0 || !rename_draft(name)) ::unlink(name.c_str());
-  ::unlink(draft.c_str());  // rename() keeps it if both names refer to the same file
-}
-
 RedisFiles::Content text_content(std::string_view text) {
   return [text](const storage::WritePiece& write) { return write(text); };
 }
@@ -233,7 +223,7 @@ std::string RedisPaths::manifest() const {
   return aof_directory / fs::path(single_aof + ".manifest").filename();
 }
 
-std::string RedisPaths::last_dump_link() const {
+std::string RedisPaths::last_dump() const {
   return fs::path(manifest()).replace_extension(".last-dump");
 }
 
@@ -384,7 +374,7 @@ Result<> RedisFiles::write_draft(const std::string& path, const std::string& mod
 }
 
 void RedisFiles::remove_drafts() const {
-  for (const std::string& path : {paths_.dump, aof_path(), own_base()})
+  for (const std::string& path : {paths_.dump, aof_path(), own_base(), paths_.last_dump()})
     ::unlink((path + kDraftSuffix).c_str());
 }
 
@@ -423,16 +413,28 @@ Result<> RedisFiles::write_dump(const Content& content, const SavedPosition& pos
   const std::string withdrawn = path + kWithdrawnSuffix;
   RAFTKV_TRY(write_draft(path, may_exist(path) ? path : withdrawn, content));
   RAFTKV_TRY(preserve_dump());
-  if (aof_is_placeholder()) link_last_dump(path + kDraftSuffix, paths_);
   RAFTKV_TRY(publish(path, file_fingerprint(path + kDraftSuffix), record_.dump, position));
   preserved_dump_.clear();
   ::unlink(withdrawn.c_str());
   return {};
 }
 
+Result<> RedisFiles::write_last_dump(const Content& content) const {
+  const std::string path = paths_.last_dump();
+  const std::string draft = path + kDraftSuffix;
+  ::unlink(draft.c_str());
+  // The directory may be on another file system, or on one without hard links.
+  if (::link(paths_.dump.c_str(), draft.c_str()) != 0)
+    RAFTKV_TRY(write_draft(path, paths_.dump, content));
+  return rename_draft(path);
+}
+
+void RedisFiles::remove_last_dump() const {
+  ::unlink(paths_.last_dump().c_str());
+}
+
 Result<> RedisFiles::withdraw_dump() {
   const std::string& path = paths_.dump;
-  ::unlink(paths_.last_dump_link().c_str());
   if (!may_exist(path)) return {};
   RAFTKV_TRY(preserve_dump());
   const std::string withdrawn = path + kWithdrawnSuffix;
@@ -465,7 +467,8 @@ Result<> RedisFiles::invalidate_aof() {
   const bool is_placeholder = aof_is_placeholder();
   const bool is_foreign =
       may_exist(path) && !is_placeholder && !record_.aof.is_own(aof_fingerprint());
-  if (is_foreign || (!files.empty() && files != std::vector{own_base()})) {
+  const bool has_own_base = !is_foreign && files == std::vector{own_base()};
+  if (is_foreign || (!files.empty() && !has_own_base)) {
     files.push_back(path);
     RAFTKV_TRY(preserve_aof(files));
     files.pop_back();
@@ -477,8 +480,9 @@ Result<> RedisFiles::invalidate_aof() {
   if (!is_placeholder) {
     RAFTKV_TRY(write_draft(path, path, text_content(kAofPlaceholder)));
     RAFTKV_TRY(rename_draft(path));
-    if (record_.dump.is_own(dump_fingerprint())) link_last_dump(paths_.dump, paths_);
   }
+  // The base of the last stop is a dump, and no other one is more recent.
+  if (has_own_base && ::rename(own_base().c_str(), paths_.last_dump().c_str()) == 0) files.clear();
   for (const std::string& file : files) {
     if (::unlink(file.c_str()) != 0) return file_operation_error("remove", file);
   }
@@ -499,7 +503,7 @@ Result<> RedisFiles::write_aof(const Content& content, const SavedPosition& posi
   const std::string manifest =
       fmt::format("file {} seq 1 type b\n", quote_for_manifest(fs::path(own_base()).filename()));
   RAFTKV_TRY(write_draft(path, path, text_content(manifest)));
-  ::unlink(paths_.last_dump_link().c_str());
+  remove_last_dump();
   return publish(path, manifest_fingerprint(manifest), record_.aof, position);
 }
 

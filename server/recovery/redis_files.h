@@ -30,9 +30,9 @@ struct RedisPaths {
   std::string data_dir;
 
   std::string manifest() const;
-  // A hard link to the dump while the manifest is a placeholder, so that a job which copies only
-  // `aof_directory` gets the data of the last save.
-  std::string last_dump_link() const;
+  // The data of the last save while the manifest is a placeholder, for jobs that copy only
+  // `aof_directory`.
+  std::string last_dump() const;
   std::string import_marker() const { return dump + kImportMarkerSuffix; }
   std::string record() const { return data_dir + kRedisFileRecord; }
 };
@@ -116,6 +116,9 @@ class RedisFiles {
   // Each of these is atomic, and first preserves what this node has not written.
   Result<> write_dump(const Content& content, const SavedPosition& position);
   Result<> write_aof(const Content& content, const SavedPosition& position);
+  // Makes RedisPaths::last_dump() a hard link to the dump, or else a file with `content`.
+  Result<> write_last_dump(const Content& content) const;
+  void remove_last_dump() const;
   // Replaces the append-only files with a placeholder, with which Redis refuses to start.
   Result<> invalidate_aof();
   // Renames the dump, so that a job which copies it fails.

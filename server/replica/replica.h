@@ -131,15 +131,14 @@ class Replica {
   const SnapshotStatus& snapshot_status() const { return dataset_.snapshots().status(); }
   CommandCounter& counter() { return state_.counter(); }
   Stats& stats() { return counter().stats(); }
-
- private:
-  void on_side_message(const SharedCore::ReceivedSideMessage& arrived);
   // True if no write is being executed or in flight. Batches that only carry a time for reads don't
   // count: there may always be one.
   bool is_drained() const {
     return state_.databases().undo().empty() && !executor_.scripts().paused();
   }
 
+ private:
+  void on_side_message(const SharedCore::ReceivedSideMessage& arrived);
   // The phases of end_turn(), in order (turn.cc).
   void update_role();
   bool resume_commands();

@@ -54,8 +54,8 @@ void Sentinel::follow(uint64_t leader, uint64_t term, bool changing) {
   if (settled) wake_clients();
 }
 
-void Sentinel::stop() {
-  stopping_ = true;
+void Sentinel::set_stopping(bool stopping) {
+  stopping_ = stopping;
   update();
 }
 

@@ -69,8 +69,8 @@ class Sentinel {
   bool has_pending_work() const { return must_probe_; }
   // Handles a side message from `from`. False if it is not a SentinelMessage.
   bool on_side_message(uint64_t from, std::string_view bytes);
-  // The process is shutting down: from now on it does not name itself as the master.
-  void stop();
+  // While the process is shutting down, it does not name itself as the master.
+  void set_stopping(bool stopping);
 
   // True if `client` may be given the master's address now. If not, `client` gets may_resume() and
   // must call again with the same `probe`, which is 0 at first.

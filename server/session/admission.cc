@@ -22,6 +22,9 @@ namespace {
 constexpr std::string_view kFilesLostError =
     "MISCONF writes are refused because files were deleted from this node's data directory. Do not "
     "restart the node; run 'raftkv-cli doctor'. The command did not take effect";
+constexpr std::string_view kOutdatedAofError =
+    "MISCONF writes are refused because Redis's append-only files could not be marked as outdated; "
+    "run 'raftkv-cli doctor'. The command did not take effect";
 constexpr std::string_view kImportDiskError =
     "NOSPACE a node in this shard does not have enough free disk space to import slots; add disk "
     "space on that node (run 'raftkv-cli doctor' for details)";
@@ -299,6 +302,8 @@ std::string_view Admission::node_error(Route route, Needs needs, bool may_use_re
       !(may_use_reserve && ports.has_room_for_users())) {
     return ports.files_lost() ? kFilesLostError : kDiskFullError;
   }
+  if ((needs & kNeedsDisk) != 0 && !may_use_reserve && ports.has_valid_aof())
+    return kOutdatedAofError;
   const bool needs_loaded = (needs & kNeedsLoaded) != 0 || route == Route::kElsewhere;
   if (needs_loaded && replica_.dataset().loading()) return kLoadingError;
   return {};

@@ -311,6 +311,8 @@ Execution Dispatcher::run_local(const CommandSpec& spec, Args args) {
     context_.replies.add_error(kClientMemoryError);
     return Execution::kDone;
   }
+  if ((spec.flags & kShutsDown) != 0 && reply.empty()) [[unlikely]]
+    return handlers_.run(spec, args);
   apply_reset();
   // SUBSCRIBE and its relatives reply with messages, and clients get messages even with CLIENT
   // REPLY OFF. CLIENT REPLY ON and RESET end the silence, and the client gets their replies

@@ -65,7 +65,8 @@ SessionHandlers::SessionHandlers(SessionContext& context, Transaction& transacti
 }
 
 Execution SessionHandlers::run(const CommandSpec& spec, Args args) {
-  if (spec.session == SessionOperation::kNone) return forward(spec, args);
+  if (spec.session == SessionOperation::kNone)
+    return (spec.flags & kShutsDown) != 0 ? await_shutdown(spec) : forward(spec, args);
   const auto clock_ns = context_.replica.options().precise_clock_ns;
   const bool timed = clock_ns != nullptr && !(spec.flags & kTimesItself);
   const uint64_t began_ns = timed ? clock_ns() : 0;
@@ -177,12 +178,21 @@ Execution SessionHandlers::run_admin_command(const CommandSpec& spec, Args args,
 // The snapshot must contain the connection's earlier writes, so these are answered first.
 Execution SessionHandlers::save(const CommandSpec& spec) {
   if (!context_.replies.drained()) return context_.wait.begin(WaitReason::kDrained);
-  if (operation_ == nullptr) {
-    auto snapshot = SaveWait::begin(context_.replica, context_.requester.host.persistence.dump());
+  RedisDump* const dump = context_.requester.host.persistence.dump();
+  if (operation_ == nullptr && dump != nullptr) {
+    operation_ = std::make_unique<DumpWait>(context_.replica, *dump);
+  } else if (operation_ == nullptr) {
+    auto snapshot = SaveWait::begin(context_.replica);
     if (!snapshot) return context_.refuse(snapshot.error().text, &spec);
     operation_ = std::make_unique<SaveWait>(std::move(*snapshot));
   }
   return await_operation(spec, WaitReason::kSaved);
+}
+
+Execution SessionHandlers::await_shutdown(const CommandSpec& spec) {
+  if (operation_ == nullptr)
+    operation_ = std::make_unique<ShutdownWait>(context_.requester.host.node);
+  return await_operation(spec, WaitReason::kAdmin);
 }
 
 // The first call of the command has begun the operation. When that is over, the command is executed

@@ -22,8 +22,8 @@ class SessionHandlers final : private SessionCommands {
   SessionHandlers(const SessionHandlers&) = delete;
   SessionHandlers& operator=(const SessionHandlers&) = delete;
 
-  // Runs the handler of an admitted command that has CommandSpec::session. Any other is forwarded
-  // to the node that executes it (shared_change.h).
+  // Runs the handler of an admitted command that has CommandSpec::session. A SHUTDOWN that has
+  // begun waits here. Any other is forwarded to the node that executes it (shared_change.h).
   Execution run(const CommandSpec& spec, Args args);
   // The command that waits for something that it has begun itself, or null. It must be run again
   // without admission.
@@ -47,6 +47,7 @@ class SessionHandlers final : private SessionCommands {
   Execution dispatch(const CommandSpec& spec, Args args);
   Execution wait(const CommandSpec& spec, Args args);
   Execution save(const CommandSpec& spec);
+  Execution await_shutdown(const CommandSpec& spec);
   Execution sync(const CommandSpec& spec, Args args);
   Execution migrate(const CommandSpec& spec, Args args);
   Execution publish(const CommandSpec& spec, Args args);

@@ -162,7 +162,8 @@ void plan_redis_files(Config& config, const Directory& directory,
   start.keeps_files = !directory.is_native() && (start.adopts_data || has_adopted) &&
                       (owner.empty() || owner == redis.instance_name());
   start.appendonly = redis.appendonly.value_or(false);
-  const std::vector<SavePoint> defaults{{3600, 1}, {300, 100}, {60, 10000}};
+  const std::vector<SavePoint> defaults(std::begin(kDefaultSavePoints),
+                                        std::end(kDefaultSavePoints));
   if (!redis.dbfilename.empty()) start.save_points = redis.save_points.value_or(defaults);
 }
 

@@ -42,12 +42,16 @@ Result<> adopt_in(const std::string& directory) {
       {.file = "", .data_dir = config.data_dir, .node_id = 1, .flags = {config.members, ""}});
 }
 
+// A stop, which fails or is followed by a start; then a save, and another stop.
 Result<> save_in(const std::string& directory) {
   RedisFiles files = RAFTKV_TRY(open_redis_files(config_in(directory)));
   const auto content = [](const storage::WritePiece& write) { return write("new data"); };
   const SavedPosition position = files.record().saved;
   RAFTKV_TRY(files.write_aof(content, position));
-  return files.write_dump(content, position);
+  RAFTKV_TRY(files.invalidate_aof());
+  RAFTKV_TRY(files.write_dump(content, position));
+  RAFTKV_TRY(files.write_last_dump(content));
+  return files.write_aof(content, position);
 }
 
 void make_imported_node(const std::string& directory) {
@@ -93,6 +97,9 @@ void check_after_saving(const std::string& directory, const raftkv::test::Life&,
   if (!files.aof_is_placeholder()) {
     EXPECT_THAT(text_of(files.aof_parts().value().front()),
                 testing::AnyOf(set_command('a'), "new data"));
+  }
+  if (may_exist(files.paths().last_dump())) {
+    EXPECT_EQ(text_of(files.paths().last_dump()), "new data");
   }
   ASSERT_EQ(adopt_in(directory), Result<>());
   ASSERT_EQ(save_in(directory), Result<>());

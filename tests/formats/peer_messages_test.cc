@@ -293,6 +293,14 @@ TEST(PeerMessages, RejectedReplicaof) {
                 decode_node_report, 4);
 }
 
+// Likewise.
+TEST(PeerMessages, PreservedFiles) {
+  NodeReport report;
+  report.preserved_files = "dump";
+  expect_frozen("node report with preserved files", report, encode_node_report, decode_node_report,
+                4);
+}
+
 TEST(PeerMessages, SideMessagesOfMembers) {
   expect_frozen("digest report", DigestReport{1, {2, 3}}, encode_digest_report,
                 decode_digest_report);

@@ -60,7 +60,7 @@ class SimHost final : private server::ReplicaClusterState,
   uint64_t started_monotonic_us() const override { return 0; }
   server::Stats& stats() override { return stats_; }
   const server::EventLog& events() const override { return events_; }
-  void request_shutdown(bool) override {}
+  void request_shutdown(const server::ShutdownRequest&) override {}
 
   const World& world_;
   const std::string& shard_id_;

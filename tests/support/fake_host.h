@@ -156,7 +156,7 @@ class FakeHost : public server::ClusterState,
     transfers_field.push_back(target);
     return true;
   }
-  void request_shutdown(bool) override { ++shutdowns_field; }
+  void request_shutdown(const server::ShutdownRequest&) override { ++shutdowns_field; }
 
   raft::Status status_field;
   std::vector<server::Member> members_field;

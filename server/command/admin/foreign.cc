@@ -85,18 +85,23 @@ void failover(LocalContext& context) {
 
 // BGREWRITEAOF requests a snapshot, which lets the Raft log (Redis's AOF here) be compacted.
 void bgrewriteaof(LocalContext& context) {
-  // A backup job would go on to copy files that contain no data.
-  if (const RedisDump* dump = context.host.persistence.dump(); dump && dump->is_append_only()) {
-    return context.reply.error(
-        "ERR RaftKV writes append-only files only when it stops; for a backup, use BGSAVE and copy "
-        "the dump");
+  constexpr char kStarted[] = "Background append only file rewriting started";
+  if (RedisDump* dump = context.host.persistence.dump(); dump && dump->is_append_only()) {
+    // A backup job would go on to copy a file that contains no data.
+    if (!dump->saves_beside_aof()) {
+      return context.reply.error(
+          "ERR with a single append-only file or an empty dbfilename, RaftKV writes append-only "
+          "files only when it stops; for a backup, use BGSAVE and copy the dump");
+    }
+    dump->request();
+    return context.reply.simple(kStarted);
   }
   const SnapshotStatus status = context.host.persistence.snapshot_status();
   if (status.in_progress || status.requested) {
     return context.reply.error("ERR Background append only file rewriting already in progress");
   }
   context.host.persistence.request_snapshot();
-  context.reply.simple("Background append only file rewriting started");
+  context.reply.simple(kStarted);
 }
 
 void lolwut(LocalContext& context) {
@@ -149,8 +154,9 @@ std::span<const CommandSpec> compatibility_commands() {
        .summary = "Takes a snapshot so that the log can be compacted.",
        .since = "1.0.0",
        .complexity = "O(1)",
-       .remark = "Takes a snapshot, like `BGSAVE`. Fails on a node that has replaced a Redis with "
-                 "`appendonly yes`."},
+       .remark = "Takes a snapshot, like `BGSAVE`. A node that has replaced a Redis with "
+                 "`appendonly yes` also saves a dump in `appenddirname`, and fails if it has a "
+                 "single append-only file instead."},
       {.name = "lolwut",
        .arity = -1,
        .flags = kReadonly | kFast,

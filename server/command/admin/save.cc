@@ -15,13 +15,15 @@ void bgsave(LocalContext& context) {
   if (options.size() > 1 || (!options.empty() && !same_word(options[0], "schedule"))) {
     return context.reply.error(kSyntaxError);
   }
-  const SnapshotStatus status = context.host.persistence.save_status();
-  if (status.in_progress || status.requested) {
+  Persistence& persistence = context.host.persistence;
+  RedisDump* const dump = persistence.dump();
+  const SnapshotStatus status = persistence.snapshot_status();
+  if (dump != nullptr ? dump->has_requests() : status.in_progress || status.requested) {
     return context.reply.error("ERR Background save already in progress");
   }
-  if (!context.host.persistence.request_snapshot())
+  if (!persistence.request_snapshot())
     return context.reply.error("ERR this node has nothing to save yet");
-  if (RedisDump* dump = context.host.persistence.dump()) dump->request();
+  if (dump != nullptr) dump->request();
   context.reply.simple("Background saving started");
 }
 

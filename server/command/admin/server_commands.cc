@@ -61,23 +61,23 @@ void replicaof(LocalContext& context) {
                             "The leader is elected automatically.");
 }
 
-// SHUTDOWN. On success there is no reply: the connection closes. Acknowledged writes are on disk
-// already, so SAVE, NOW and FORCE make no difference.
 void shutdown(LocalContext& context) {
   bool save = false;
   bool nosave = false;
   bool abort = false;
+  bool force = false;
   ArgReader in(context.args, 1);
   while (in.flag("SAVE", save) || in.flag("NOSAVE", nosave) || in.flag("ABORT", abort) ||
-         in.option("NOW") || in.option("FORCE")) {
+         in.option("NOW") || in.flag("FORCE", force)) {
   }
   if (in.more() || (save && nosave) || (abort && context.args.size() > 2)) in.fail(kSyntaxError);
   if (abort) in.fail("ERR No shutdown in progress.");
   if (in.failed()) return context.reply.error(in.error());
   if (refuse_at_standalone_port(context, "SHUTDOWN")) return;
-  context.client.close_after_reply = true;
-  if (RedisDump* dump = context.host.persistence.dump(); dump && save) dump->request_at_shutdown();
-  context.host.node.request_shutdown(/*may_save=*/!nosave);
+  using enum ShutdownRequest::Save;
+  ShutdownRequest request{.force = force || nosave, .client = context.client.id};
+  if (save || nosave) request.save = save ? kAlways : kNever;
+  context.host.node.request_shutdown(request);
 }
 
 constexpr ArgDoc kInfoArguments[] = {arg::string("section").optional().multiple()};
@@ -154,7 +154,7 @@ std::span<const CommandSpec> server_commands() {
        .replaced_by = "`REPLICAOF`"},
       {.name = "shutdown",
        .arity = -1,
-       .flags = kAdmin | kNoScript | kLoading | kStale | kNoMulti | kAllowBusy,
+       .flags = kAdmin | kNoScript | kLoading | kStale | kNoMulti | kAllowBusy | kShutsDown,
        .keys = {},
        .local = shutdown,
        .group = "server",
@@ -164,6 +164,8 @@ std::span<const CommandSpec> server_commands() {
        .arguments = kShutdownArguments,
        .remark = "Acknowledged writes are already on disk. A snapshot is taken only "
                  "if it would speed up the next startup, and never with `NOSAVE`. "
+                 "The connection closes when the process exits. Without `NOSAVE` or `FORCE`, "
+                 "fails if a node that has replaced Redis cannot write Redis's files. "
                  "Not allowed on the standalone port of a cluster with several nodes, "
                  "because clients of that port cannot choose which node they reach.",
        .audited = true},

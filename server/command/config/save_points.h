@@ -17,6 +17,8 @@ struct SavePoint {
   uint64_t writes = 0;
 };
 
+inline constexpr SavePoint kDefaultSavePoints[] = {{3600, 1}, {300, 100}, {60, 10000}};
+
 // Parses pairs of numbers, such as "3600 1 300 100". Returns nothing if `text` is invalid.
 inline std::optional<std::vector<SavePoint>> parse_save_points(std::string_view text) {
   std::vector<SavePoint> points;

@@ -19,6 +19,8 @@ class ClientPause {
   // RAFT.SHARD PAUSE holds writes, and expiry, too. 0 ends it; CLIENT UNPAUSE does not.
   void hold_for_handoff(uint64_t until_us) { handoff_until_us_ = until_us; }
   uint64_t handoff_until_us() const { return handoff_until_us_; }
+  // Likewise, from the start of a node's final save.
+  void hold_for_shutdown(bool holds) { shutdown_until_us_ = holds ? UINT64_MAX : 0; }
 
   bool holds_writes(uint64_t now_us) const { return now_us < end_us(); }
   bool holds_all(uint64_t now_us) const { return now_us < all_until_us_; }
@@ -29,9 +31,12 @@ class ClientPause {
   }
 
  private:
-  uint64_t end_us() const { return std::max({all_until_us_, writes_until_us_, handoff_until_us_}); }
+  uint64_t end_us() const {
+    return std::max({all_until_us_, writes_until_us_, handoff_until_us_, shutdown_until_us_});
+  }
 
   uint64_t handoff_until_us_ = 0;
+  uint64_t shutdown_until_us_ = 0;
   uint64_t all_until_us_ = 0;
   uint64_t writes_until_us_ = 0;
 };

@@ -204,6 +204,9 @@ enum CommandFlag : CommandFlags {
   // In @fast, for the command of a module (modules.h). Otherwise that is in neither @fast nor
   // @slow.
   kFastCategory = CommandFlags{1} << 49,
+  // Ours, not shown: unless the handler replies, the session waits until the process exits or the
+  // shutdown fails.
+  kShutsDown = CommandFlags{1} << 50,
 };
 
 enum class ArgType : uint8_t {

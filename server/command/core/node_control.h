@@ -11,6 +11,14 @@
 
 namespace raftkv::server {
 
+struct ShutdownRequest {
+  enum class Save : uint8_t { kAsConfigured, kAlways, kNever };
+
+  Save save = Save::kAsConfigured;
+  bool force = true;    // the node exits even if it cannot write Redis's files
+  uint64_t client = 0;  // the ID of the client that waits for the exit; 0: none
+};
+
 // Main thread only.
 class NodeControl {
  public:
@@ -27,8 +35,9 @@ class NodeControl {
 
   // Returns free memory to the system, on a background thread.
   virtual void release_memory() {}
-  // `may_save`: the node takes a snapshot first if that shortens its next start.
-  virtual void request_shutdown(bool may_save) = 0;
+  virtual void request_shutdown(const ShutdownRequest& request) = 0;
+  // How often a shutdown was abandoned, because Redis's files could not be written.
+  virtual uint64_t failed_shutdowns() const { return 0; }
 };
 
 }  // namespace raftkv::server

@@ -86,13 +86,15 @@ class RedisDump {
   virtual uint64_t request() = 0;
   // Nothing until that request has been served.
   virtual std::optional<Result<>> outcome(uint64_t request) const = 0;
-  // Asks for a dump when the node stops, even if there are no save points.
-  virtual void request_at_shutdown() = 0;
+  // True until every request has been served. An automatic save does not count.
+  virtual bool has_requests() const = 0;
   // Like the status of snapshots, but the times, the counts and the error are those of dumps.
   virtual SnapshotStatus status() const = 0;
   virtual uint64_t unsaved_writes() const = 0;
   // True if the node also writes append-only files, which it does only when it stops.
   virtual bool is_append_only() const = 0;
+  // True if each save also puts its dump into the directory of the append-only files.
+  virtual bool saves_beside_aof() const = 0;
 
  protected:
   ~RedisDump() = default;

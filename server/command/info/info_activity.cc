@@ -99,12 +99,17 @@ void write_info_persistence(const InfoSource& source, InfoText& text) {
   write_saves(host, text);
   // The replicated log corresponds to Redis's append only file, synced at each write.
   const DiskStats disk = host.persistence.disk();
-  text.field("aof_enabled", 1);
-  text.field("aof_rewrite_in_progress", 0);
+  // On a node that has replaced Redis, backup jobs read these fields, and a rewrite is a save.
+  const RedisDump* const dump = host.persistence.dump();
+  const bool has_aof = dump != nullptr && dump->is_append_only();
+  const SnapshotStatus rewrite = has_aof ? dump->status() : SnapshotStatus();
+  const bool has_failed = has_aof && (!rewrite.error.empty() || !dump->saves_beside_aof());
+  text.field("aof_enabled", dump == nullptr || has_aof ? 1 : 0);
+  text.field("aof_rewrite_in_progress", rewrite.in_progress || rewrite.requested ? 1 : 0);
   text.field("aof_rewrite_scheduled", 0);
   text.field("aof_last_rewrite_time_sec", -1);
   text.field("aof_current_rewrite_time_sec", -1);
-  text.field("aof_last_bgrewrite_status", "ok");
+  text.field("aof_last_bgrewrite_status", has_failed ? "err" : "ok");
   // A full disk is the only write error to report: any other one crashes the process.
   text.field("aof_last_write_status", disk.full ? "err" : "ok");
   text.field("aof_current_size", disk.log_bytes);

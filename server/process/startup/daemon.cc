@@ -14,6 +14,9 @@
 #include <filesystem>
 #include <fstream>
 #include <thread>
+#include <utility>
+
+#include "server/net/sockets.h"
 
 // Null in a build without jemalloc.
 #pragma weak mallctl
@@ -61,6 +64,8 @@ Daemon::Daemon(const RedisOptions& redis, unsigned umask)
 
 Daemon::~Daemon() {
   if (wrote_pidfile_) ::unlink(pidfile_.c_str());
+  if (!unix_socket_.empty()) ::unlink(unix_socket_.c_str());
+  close_kept_sockets();
 }
 
 Result<> Daemon::start(bool restarted) {
@@ -101,7 +106,8 @@ Result<> Daemon::detach() {
   ::_exit(exited ? WEXITSTATUS(status) : 1);
 }
 
-void Daemon::started() {
+void Daemon::started(std::string unix_socket) {
+  unix_socket_ = std::move(unix_socket);
   if (!pidfile_.empty()) {
     std::error_code unused;
     const bool written = (std::ofstream(pidfile_) << ::getpid() << '\n').flush().good();

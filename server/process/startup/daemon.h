@@ -13,7 +13,9 @@ class Daemon {
  public:
   // `umask` applies to a new logfile.
   Daemon(const RedisOptions& redis, unsigned umask);
-  ~Daemon();  // removes the PID file
+  // Removes the PID file and the unix socket's file, and then closes the kept sockets. Scripts wait
+  // for any of these, so the node must have released its data directory by then.
+  ~Daemon();
 
   // Call this before any thread starts. With `daemonize`, it returns only in a child process. The
   // parent exits with 0 once the child has called started(), or else with the child's exit code.
@@ -21,7 +23,7 @@ class Daemon {
   Result<> start(bool restarted);
   // Call this once the node has its ports and its data directory, so that a second instance does
   // not overwrite the PID file of the first.
-  void started();
+  void started(std::string unix_socket);
 
  private:
   Result<> detach();
@@ -31,6 +33,7 @@ class Daemon {
   const std::string logfile_;
   const unsigned log_mode_;
   const std::string pidfile_;
+  std::string unix_socket_;
   Descriptor parent_;  // a pipe to the parent that waits for started()
   bool wrote_pidfile_ = false;
 };

@@ -19,7 +19,7 @@
 #include "base/text/settings_text.h"
 #include "raft/codec.h"
 #include "server/auth/user_files.h"
-#include "server/process/startup/log_space.h"
+#include "server/process/startup/disk_budget.h"
 #include "server/process/startup/redis_limits.h"
 #include "server/recovery/aof_reader.h"
 #include "server/recovery/dump_reader.h"
@@ -179,6 +179,8 @@ class RedisAdoption {
   Node classify_node() const;
   void gather_facts(bool only_checks);
   Result<> load(bool only_checks);
+  uint64_t import_bytes() const;
+  Result<> check_disk_budget() const;
   std::unexpected<Error> refusal() const;
   std::string reason_for_refusal() const;
   Result<> carry_users_over();
@@ -291,13 +293,31 @@ Result<> RedisAdoption::plan(bool only_checks) {
     decision_ = decide_start(facts_);
   }
   if (decision_.refuses()) return refusal();
-  if (!options_.check_room || (has_data() && loaded_ == nullptr)) return {};
+  return options_.check_room ? check_disk_budget() : Result<>();
+}
+
+// The size of the imported data as an RDB file, at most.
+uint64_t RedisAdoption::import_bytes() const {
+  if (loaded_ == nullptr) return 0;
+  uint64_t bytes = 0;
+  for (const std::string& path :
+       decision_.concerns_aof ? *files_.aof_parts() : std::vector{paths_.dump}) {
+    std::error_code error;
+    if (const uint64_t size = std::filesystem::file_size(path, error); !error) bytes += size;
+  }
+  // Append-only files may overwrite the same keys many times. A check does not count all keys.
+  return loaded_->dropped_bytes != 0 ? bytes
+                                     : std::min<uint64_t>(bytes, loaded_->databases.memory_used());
+}
+
+Result<> RedisAdoption::check_disk_budget() const {
+  const bool keeps_log = has_data() && loaded_ == nullptr;
+  const auto imported = keeps_log ? std::nullopt : std::optional(import_bytes());
+  const Result<> room = check_room_for_saves(files_, config_.redis.appendonly, imported);
+  if (!has_data()) return room;
+  LOG_IF(WARNING, !room) << room.error();
   // The import's own check would come only after the old data is set aside.
-  std::error_code no_file;
-  const uint64_t bytes = std::filesystem::file_size(paths_.dump, no_file);
-  return check_free_space(
-      may_exist(config_.data_dir) ? config_.data_dir : config_.given.redis().in_dir("."),
-      no_file ? 0 : bytes);
+  return imported ? check_free_space(config_.data_dir, *imported) : Result<>();
 }
 
 std::unexpected<Error> RedisAdoption::refusal() const {
@@ -333,7 +353,7 @@ std::string RedisAdoption::reason_for_refusal() const {
           "Restore that node's data directory as {}, or give each instance its own appendfilename. "
           "To start from {} instead, run 'rm {}'. A backup of the append-only directory may have "
           "that dump as {}",
-          subject(), config_.data_dir, paths_.dump, shell_word(subject()), paths_.last_dump_link());
+          subject(), config_.data_dir, paths_.dump, shell_word(subject()), paths_.last_dump());
     case Action::kRefuseUnknownAppendonly:
       return subject() +
              " exists, but appendonly is not set. Add '--appendonly yes' to import it, or "
@@ -460,10 +480,6 @@ Result<> RedisAdoption::carry_out() {
   RAFTKV_TRY(mark_redis_style(config_));
   if (config_.redis.adopts_data && !has_data()) warn_about_other_directories(config_.data_dir);
   warn_about_unloaded_files();
-  LOG_IF(WARNING, config_.redis.appendonly)
-      << "the append-only files are current only after a clean stop, so backup jobs must run "
-         "BGSAVE and copy "
-      << paths_.dump;
   record_.may_lower_maxmemory |= !has_data();
   if (decision_.action == Action::kImport) RAFTKV_TRY(import());
   // Once the record is stored, nothing shows that the choice has already been applied.

@@ -49,6 +49,9 @@ class ReplicaPorts {
   virtual bool has_room_for_users() const { return false; }
   // True if disk_full() is true because files that a restart needs were deleted.
   virtual bool files_lost() const { return false; }
+  // True if a Redis would take its append-only files for current, although writes do not reach
+  // them.
+  virtual bool has_valid_aof() const { return false; }
   // Work takes no time in the simulator, which uses these two to make it last. A host that has
   // postponed work must run a turn when the work may continue.
   virtual bool postpones_replay() const { return false; }

@@ -90,8 +90,8 @@ class DatasetLifecycle {
   void expedite_snapshot(raft::Index index) {
     expedited_index_ = std::max(expedited_index_, index);
   }
-  // Removes the rate limit for writing snapshots, because this process is about to exit.
-  void lift_snapshot_limit() { snapshot_rate_unlimited_ = true; }
+  // Removes or restores the rate limit for writing snapshots, for a shutdown or a backup job.
+  void lift_snapshot_limit(bool lifts) { snapshot_rate_unlimited_ = lifts; }
   // Does a slice of the snapshot that is being taken. True if there is more to do at once.
   bool advance_snapshot();
   // When a failed snapshot is tried again; UINT64_MAX if none has failed.

@@ -19,8 +19,8 @@ constexpr size_t kKeysPerClockRead = 16;
 constexpr uint64_t kRetainedLogPerThreshold = 4;
 constexpr uint64_t kRetainedLogPerSnapshotSize = 2;
 // Writing a snapshot should take about this time, but not be slower than the rate below or faster
-// than the rate that is allowed. Nobody waits for a snapshot, so it should hardly delay clients.
-// But a large one must be finished before the log has grown too much.
+// than the rate that is allowed. Nobody waits for most snapshots, so they should hardly delay
+// clients. But a large one must be finished before the log has grown too much.
 constexpr uint64_t kTargetWriteSeconds = 60;
 constexpr uint64_t kWriteRateMin = uint64_t{16} << 20;
 // A snapshot is taken to free space only if it replaces this much log, which is freed in files of
@@ -68,11 +68,14 @@ bool SnapshotManager::is_due_for_space() const {
              std::max(kFreedLogBytesMin, newest_bytes_ / kSnapshotPerFreedLogMax);
 }
 
+uint64_t SnapshotManager::next_snapshot_bytes(const StateMachine& state) const {
+  return std::min<uint64_t>(state.databases().memory_used(),
+                            newest_bytes_ + trigger_.bytes_since());
+}
+
 void SnapshotManager::set_disk_space(const StateMachine& state, uint64_t free_bytes,
                                      uint64_t needed_bytes) {
-  // Each is an upper bound for the next snapshot, except with unusual data.
-  const uint64_t next_bytes =
-      std::min<uint64_t>(state.databases().memory_used(), newest_bytes_ + trigger_.bytes_since());
+  const uint64_t next_bytes = next_snapshot_bytes(state);
   free_bytes_ = free_bytes;
   next_snapshot_fits_ = free_bytes >= next_bytes + kSpareBytes;
   // Data that COPY or a script has made are small in the log, so only the memory is a safe bound.

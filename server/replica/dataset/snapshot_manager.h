@@ -128,6 +128,8 @@ class SnapshotManager {
     compact_through_ = std::max(compact_through_, index);
   }
 
+  // An upper bound for the size of the next snapshot, except with unusual data.
+  uint64_t next_snapshot_bytes(const StateMachine& state) const;
   // Call this periodically. The host refuses writes unless about `needed_bytes` are free.
   void set_disk_space(const StateMachine& state, uint64_t free_bytes, uint64_t needed_bytes);
   // True if the disk has room for a copy of the log from the newest snapshot through `last`, and

@@ -29,7 +29,7 @@ bool DiskSpaceGuard::allows(size_t bytes) {
   const uint64_t now = now_ms();
   written_since_refresh_ += kDiskCopiesPerByte * bytes;
   const bool small = bytes <= kSmallWriteBytes;
-  const uint64_t floor = small ? limits_.reserve_bytes / 2 : limits_.reserve_bytes;
+  const uint64_t floor = small ? limits_.small_write_bytes() : limits_.reserve_bytes;
   const bool look_again = !refreshed_ || written_since_refresh_ >= kRefreshAfterBytes ||
                           now - refreshed_at_ms_ >= kRefreshAfterMs || is_low_on_space();
   if (look_again) {
@@ -42,7 +42,7 @@ bool DiskSpaceGuard::allows(size_t bytes) {
 }
 
 bool DiskSpaceGuard::has_room_for_small_write() const {
-  return free_.load(std::memory_order_relaxed) >= limits_.reserve_bytes / 2 + kRefreshAfterBytes;
+  return free_.load(std::memory_order_relaxed) >= limits_.small_write_bytes() + kRefreshAfterBytes;
 }
 
 bool DiskSpaceGuard::allows_compaction() const {
@@ -52,7 +52,7 @@ bool DiskSpaceGuard::allows_compaction() const {
 void DiskSpaceGuard::refresh() {
   const uint64_t free = free_bytes();
   free_.store(free, std::memory_order_relaxed);
-  const uint64_t enough = is_low_on_space() ? enough_bytes() : low_bytes();
+  const uint64_t enough = is_low_on_space() ? enough_bytes() : limits_.low_bytes();
   low_on_space_.store(free < enough, std::memory_order_relaxed);
 }
 

@@ -20,6 +20,11 @@ struct DiskRoomLimits {
   // is_low_on_space() is true below reserve_bytes + slack_bytes of free space, so that entries that
   // were already accepted can still be written.
   uint64_t slack_bytes = 0;
+
+  uint64_t small_write_bytes() const { return reserve_bytes / 2; }
+  // is_low_on_space() becomes true below low_bytes(), and false again at enough_bytes().
+  uint64_t low_bytes() const { return reserve_bytes + slack_bytes; }
+  uint64_t enough_bytes() const { return low_bytes() + slack_bytes / 4; }
 };
 
 class DiskSpaceGuard {
@@ -38,9 +43,7 @@ class DiskSpaceGuard {
   bool is_low_on_space() const { return low_on_space_.load(std::memory_order_relaxed); }
   // True if allows() would accept a small write, by the cached value. Any thread.
   bool has_room_for_small_write() const;
-  // is_low_on_space() becomes true below low_bytes(), and false again at enough_bytes().
-  uint64_t low_bytes() const { return limits_.reserve_bytes + limits_.slack_bytes; }
-  uint64_t enough_bytes() const { return low_bytes() + limits_.slack_bytes / 4; }
+  uint64_t enough_bytes() const { return limits_.enough_bytes(); }
 
  private:
   uint64_t free_bytes() const;

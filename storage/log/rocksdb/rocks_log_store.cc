@@ -98,11 +98,16 @@ bool lacks_identity(const std::string& data_dir) {
 
 }  // namespace
 
-uint64_t free_bytes_for_new_log(const RocksLogOptions& options) {
+LogSpace log_space(const RocksLogOptions& options) {
   constexpr uint64_t kSmallFilesBytes = uint64_t{8} << 20;
   const DiskRoomLimits limits = room_limits(options);
-  return limits.reserve_bytes + limits.slack_bytes +
-         (options.spare_wal_files + 1) * wal_file_bytes(options) + kSmallFilesBytes;
+  const uint64_t files = (options.spare_wal_files + 1) * wal_file_bytes(options) + kSmallFilesBytes;
+  // Opening a store flushes its write-ahead log to a table file, and prepares a spare file.
+  const uint64_t opening = options.memtable_bytes + wal_file_bytes(options);
+  return {.files = files,
+          .for_creation = files + limits.low_bytes(),
+          .for_writes = limits.enough_bytes(),
+          .for_restart = opening + limits.small_write_bytes()};
 }
 
 class RocksLogStore::Impl {

@@ -53,8 +53,14 @@ struct RocksLogOptions {
   rocksdb::Env* env = nullptr;
 };
 
-// The free disk space that a new store needs to create its files and then accept writes.
-uint64_t free_bytes_for_new_log(const RocksLogOptions& options);
+// The disk space that a store needs, in bytes.
+struct LogSpace {
+  uint64_t files = 0;         // what an empty store occupies
+  uint64_t for_creation = 0;  // free space with which a new store accepts writes
+  uint64_t for_writes = 0;    // free space with which an open store accepts writes in any case
+  uint64_t for_restart = 0;   // free space with which a closed store opens, and records an election
+};
+LogSpace log_space(const RocksLogOptions& options);
 
 class RocksLogStore : public LogStore {
  public:

@@ -147,15 +147,6 @@ class Dumps(WithFiles):
         self.start()
         self.assertIn("could not replace", call("SAVE"))
 
-    def test_a_dump_leaves_the_disk_space_of_the_log_alone(self):
-        self.mount_tmpfs("600m")
-        node = self.start()
-        self.assertEqual([call("SET", "x", 1), call("SAVE")], ["OK", "OK"])
-        subprocess.run(["mount", "-o", "remount,size=140m", "tmpfs", self.home], check=True)
-        self.assertIn("reserved for the log", call("SAVE"))
-        node.terminate()
-        self.assertEqual(node.wait(SECONDS), 1)
-
     def test_the_append_only_files_of_a_running_redis_are_refused(self):
         with self.redis(*AOF) as redis:
             self.assertEqual(redis.call("SET", "x", 1), "OK")

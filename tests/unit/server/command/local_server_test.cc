@@ -88,7 +88,7 @@ TEST(Shutdown, StopsTheNodeWithoutAReply) {
     LocalWorld world;
     EXPECT_EQ(world.run(words), "");
     EXPECT_EQ(world.host.shutdowns_field, 1);
-    EXPECT_TRUE(world.client.close_after_reply);
+    EXPECT_FALSE(world.client.close_after_reply) << "the connection closes at the exit";
   }
 }
 

@@ -243,7 +243,7 @@ TEST_F(SentinelTest, ALoopbackPortOfAnotherMachineIsNeverNamed) {
 }
 
 TEST_F(SentinelTest, ANodeThatStopsIsNamedByNobody) {
-  nodes_[1]->stop();
+  nodes_[1]->set_stopping(true);
   EXPECT_THAT(client_of(1).ask(), StartsWith("-NOQUORUM"));
   SentinelClient& client = client_of(2);
   client.ask();
