@@ -88,11 +88,16 @@ class AtomicFile {
   bool renamed_ = false;
 };
 
-void record_stream(const storage::RdbReader& reader, ExportOutcome& outcome) {
-  const data::ValueRef& stream = reader.container();
-  if (storage::has_newer_stream_state(stream)) outcome.newer_streams.add(reader.key());
-  if (storage::has_released_entries(stream)) outcome.released_streams.add(reader.key());
-  if (storage::has_unportable_text(stream)) outcome.unportable_streams.add(reader.key());
+void record_features(const storage::RdbReader& reader, ExportOutcome& outcome) {
+  using enum storage::Feature;
+  const auto features = storage::features_of(reader.container());
+  const std::string_view key = reader.key();
+  if (features.contains(kIdempotency) || features.contains(kReleasedEntries))
+    outcome.newer_streams.add(key);
+  if (features.contains(kReleasedEntries)) outcome.released_streams.add(key);
+  if (features.contains(kBoundaryText)) outcome.unportable_streams.add(key);
+  if (features.contains(kJson)) outcome.documents.add(key);
+  if (features.contains(kBloom)) outcome.bloom_filters.add(key);
 }
 
 // Reads the whole file, which checks it, and records its statistics in `outcome`.
@@ -109,10 +114,7 @@ Result<> verify(const std::string& path, ExportOutcome& outcome) {
     if (!item) return damaged(item.error().text);
     if (*item == storage::RdbReader::Item::kEnd) break;
     shard.take(reader, *item);
-    if (*item != storage::RdbReader::Item::kKey) continue;
-    if (reader.type() == data::Type::kStream) record_stream(reader, outcome);
-    if (reader.type() == data::Type::kJson) outcome.documents.add(reader.key());
-    if (reader.type() == data::Type::kBloom) outcome.bloom_filters.add(reader.key());
+    if (*item == storage::RdbReader::Item::kKey) record_features(reader, outcome);
   }
   auto record = shard.record();
   if (!record) return damaged(record.error().text);

@@ -41,8 +41,8 @@ struct ExportOutcome {
   uint64_t bytes = 0;                    // of the file
   bool needs_newer_server = false;       // Redis 7.0 can't load it
   KeyList newer_streams{"stream"};       // with state that only Redis 8 has
-  KeyList released_streams{"stream"};    // see storage::has_released_entries()
-  KeyList unportable_streams{"stream"};  // see storage::has_unportable_text()
+  KeyList released_streams{"stream"};    // see storage::Feature::kReleasedEntries
+  KeyList unportable_streams{"stream"};  // see storage::Feature::kBoundaryText
   KeyList documents{"JSON document"};
   KeyList bloom_filters{"Bloom filter"};
 };

@@ -34,6 +34,23 @@ RedisFiles::Content content_of_file(const std::string& path) {
   };
 }
 
+// Sets `has_commands` if the result is an append-only file that cannot serve as a dump.
+RedisFiles::Content convert(const storage::SnapshotFile& snapshot, storage::RdbTarget server,
+                            bool as_aof, bool& has_commands) {
+  return [&snapshot, server, as_aof, &has_commands](const storage::WritePiece& write) -> Result<> {
+    using storage::Feature;
+    storage::SnapshotFileSource source(snapshot);
+    // Redis and Valkey each have their own RDB form of field TTLs, but the same commands.
+    const bool omits_field_ttls = as_aof && !server.supports(Feature::kFieldTtls);
+    auto caveats = RAFTKV_TRY(storage::rewrite_as_dump(source, server, write, omits_field_ttls));
+    has_commands = omits_field_ttls && caveats.erase(Feature::kFieldTtls) != 0;
+    for (const auto& [feature, key] : caveats)
+      LOG(WARNING) << "in Redis's files, the key " << key << " " << storage::caveat_of(feature);
+    storage::SnapshotFileSource again(snapshot);
+    return has_commands ? storage::write_field_ttls_as_commands(again, write) : Result<>();
+  };
+}
+
 }  // namespace
 
 DumpService::DumpService(const Config& config, uv_loop_t* loop, TurnLoop& turns, Replica& replica,
@@ -249,18 +266,18 @@ void DumpService::write_files() {
                      aof = save_->aof, may_yield = is_stopping() && writes_ == 0,
                      last_dump = saves_beside_aof() && !is_stopping()]() -> Result<> {
     const RedisPaths& paths = files_.paths();
-    // The snapshot is converted only once. Further files are copies of the first.
-    RedisFiles::Content content = [&](const storage::WritePiece& write) {
-      storage::SnapshotFileSource source(*file);
-      return storage::rewrite_as_dump(source, files_.record().rdb_version, write);
-    };
+    // The snapshot is converted only once. Further files are copies of the first, unless that has
+    // commands.
+    bool has_commands = false;
+    RedisFiles::Content content = convert(*file, files_.record().server, aof, has_commands);
     const auto content_for = [&](const std::string& path) {
       return within_budget(content, path, file->size(), reserve);
     };
     if (aof) {
       RAFTKV_TRY(files_.write_aof(content_for(files_.aof_path()), position));
       LOG(INFO) << "saved the append-only files";
-      content = content_of_file(RAFTKV_TRY(files_.aof_parts()).front());
+      content = has_commands ? convert(*file, files_.record().server, false, has_commands)
+                             : content_of_file(RAFTKV_TRY(files_.aof_parts()).front());
     }
     if (!dump) return {};
     // A Redis that has outlived this node's start may have newer data, which the next start

@@ -18,6 +18,7 @@
 #include "server/command/core/command.h"
 #include "server/command/core/local_text.h"
 #include "server/command/core/pattern_results.h"
+#include "server/command/stream/producers.h"
 #include "storage/disk/file_error.h"
 
 namespace raftkv::server {
@@ -74,6 +75,20 @@ class AofCommands {
   std::string_view rest_;  // of buffer_, from offset_ on
   size_t consumed_ = 0;
 };
+
+// Redis writes these commands to its files. They are not available to our clients.
+const CommandSpec* find_file_command(std::string_view word) {
+  static const CommandSpec kCommands[] = {{.name = "xidmprecord",
+                                           .arity = 5,
+                                           .flags = kWrite,
+                                           .keys = {},
+                                           .data = stream::xidmprecord,
+                                           .group = "stream"}};
+  for (const CommandSpec& spec : kCommands) {
+    if (same_word(word, spec.name)) return &spec;
+  }
+  return nullptr;
+}
 
 // Applies the commands of one file.
 class AofReplay {
@@ -140,7 +155,8 @@ class AofReplay {
 
   // Returns the error, or "".
   std::string execute(Args args) {
-    const CommandSpec* const spec = CommandTable::instance().resolve(args);
+    const CommandSpec* spec = CommandTable::instance().resolve(args);
+    if (spec == nullptr) spec = find_file_command(args[0]);
     if (spec == nullptr || spec->internal || !arity_fits(*spec, args.size())) return kUnsupported;
     if (spec->validate != nullptr && !spec->validate(args).empty()) return spec->validate(args);
     if (spec->flags & kSelectsDatabase) {

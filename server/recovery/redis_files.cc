@@ -57,9 +57,10 @@ void for_each_record_field(RedisFileRecord& record, auto visit) {
   visit("saved-shard-id", record.saved.shard_id);
   visit("saved-index", record.saved.index);
   visit("importing", record.importing);
-  visit("rdb-version", record.rdb_version);
+  visit("rdb-version", record.server.version);
   visit("clustered", record.clustered);
   visit("may-lower-maxmemory", record.may_lower_maxmemory);
+  visit("short-backlens", record.server.has_short_backlens);
 }
 
 // Hashes the size and both ends. That suffices because an RDB file ends with its checksum, and
@@ -215,8 +216,17 @@ RdbOrigin read_rdb_origin(const std::string& path) {
   start.resize(file ? file->read(start.data(), start.size()).value_or(0) : 0);
   storage::ViewSource source(start);
   storage::RdbReader reader(source);
-  std::ignore = reader.next();
-  return {reader.version()};
+  RdbOrigin origin;
+  bool is_valkey_9_0 = false;  // has the same RDB version as 9.1
+  while (reader.next() == storage::RdbReader::Item::kAux) {
+    origin.is_stock |= reader.name().starts_with("aof-");
+    is_valkey_9_0 |= reader.name() == "valkey-ver" && reader.value().starts_with("9.0.");
+  }
+  const unsigned version = reader.version();
+  origin.server = {.version = version,
+                   .has_short_backlens = origin.is_stock && !is_valkey_9_0 &&
+                                         version >= storage::rdb::kVersionWithNewerStreams};
+  return origin;
 }
 
 std::string RedisPaths::manifest() const {

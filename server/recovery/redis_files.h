@@ -63,17 +63,18 @@ struct RedisFileRecord {
   KnownVersions aof{};
   int64_t dump_time = 0;  // modification times of the dump and of the import marker
   int64_t marker_time = 0;
-  std::string skipped_aof{};  // see StartFacts::File::kSkipped
-  SavedPosition saved{};      // of the last file that was written or imported
-  std::string importing{};    // Identity::import_digest of an import that may not have finished
-  unsigned rdb_version = 0;   // of the replaced server; 0: unknown
-  bool clustered = false;     // the node has or has had other members or shards
+  std::string skipped_aof{};    // see StartFacts::File::kSkipped
+  SavedPosition saved{};        // of the last file that was written or imported
+  std::string importing{};      // Identity::import_digest of an import that may not have finished
+  storage::RdbTarget server{};  // that this node has replaced
+  bool clustered = false;       // the node has or has had other members or shards
   bool may_lower_maxmemory = false;  // false in a directory that release 1.2 has filled
 };
 
-// What the start of an RDB file says about its writer. All 0 if it is not such a file.
+// What the start of an RDB file says about its writer. The version is 0 if it is not such a file.
 struct RdbOrigin {
-  unsigned version = 0;
+  storage::RdbTarget server{};
+  bool is_stock = false;  // false if RaftKV has written the file
 };
 RdbOrigin read_rdb_origin(const std::string& path);
 

@@ -109,6 +109,20 @@ LiveIdmpCounts count_live_messages(const DataContext& context, const StreamProdu
   return live;
 }
 
+void xidmprecord(DataContext& context) {
+  const Args args = context.args;
+  const data::Entry* entry = lookup_write(context, args[1]);
+  if (entry == nullptr) return context.reply.error(kNoSuchKey);
+  if (!type_or_reply(context, entry, Stream::kType)) return;
+  const auto id = parse_id(args[4]);
+  if (!id) return context.reply.error(kSyntaxError);
+  if (!data::view_of<Stream>(entry).producers().find(args[2], args[3])) {
+    auto stream = context.keyspace.edit<Stream>(args[1]);
+    record_idempotency_key(context, *stream, {args[2], std::string(args[3])}, *id);
+  }
+  context.reply.ok();
+}
+
 void xcfgset(DataContext& context) {
   const Args args = context.args;
   const data::Entry* entry = lookup_write(context, args[1]);

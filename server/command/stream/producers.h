@@ -24,6 +24,10 @@ bool reply_if_duplicate(DataContext& context, const Stream& stream, const Idempo
 void record_idempotency_key(DataContext& context, Stream::Editor& stream,
                             const IdempotencyKey& message, StreamId id);
 
+// XIDMPRECORD key producer name id, with which Redis stores these messages in an append-only file.
+// It is not a command for clients.
+void xidmprecord(DataContext& context);
+
 struct LiveIdmpCounts {
   uint64_t producers = 0;
   uint64_t messages = 0;

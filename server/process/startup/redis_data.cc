@@ -12,6 +12,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -185,7 +186,7 @@ class RedisAdoption {
   std::string reason_for_refusal() const;
   Result<> carry_users_over();
   Result<> import();
-  void learn_rdb_version();
+  void identify_server();
   void accept_files();
   void warn_about_unloaded_files() const;
   Result<> remove_temporary_files() const;
@@ -386,7 +387,7 @@ Result<> RedisAdoption::carry_users_over() {
 
 Result<> RedisAdoption::import() {
   RAFTKV_TRY(carry_users_over());
-  learn_rdb_version();
+  identify_server();
   // The random part tells this import from an earlier one of the same files.
   record_.importing = loaded_->digest =
       fmt::format("dump:{},aof:{},{:x}", dump_print_, decision_.concerns_aof ? aof_print_ : "",
@@ -404,15 +405,20 @@ Result<> RedisAdoption::import() {
   return read_identity();
 }
 
-void RedisAdoption::learn_rdb_version() {
+void RedisAdoption::identify_server() {
   constexpr unsigned kVersionOfRedis6 = 9;
   const auto parts = files_.aof_parts();
-  const bool from_aof = decision_.concerns_aof && parts;
-  // The base of the append-only files may be older than the server's last upgrade.
-  unsigned version = std::max(from_aof ? read_rdb_origin(parts->front()).version : 0,
-                              read_rdb_origin(paths_.dump).version);
-  if (version == 0 && from_aof && parts->front() == paths_.single_aof) version = kVersionOfRedis6;
-  if (version != 0) record_.rdb_version = version;
+  const std::string base = decision_.concerns_aof && parts ? parts->front() : "";
+  RdbOrigin origin = read_rdb_origin(paths_.dump);
+  // Either file may be older than the server's last upgrade.
+  const auto rank = [](const RdbOrigin& of) {
+    return std::tuple(of.is_stock, of.server.version, of.server.has_short_backlens);
+  };
+  origin = std::ranges::max(origin, read_rdb_origin(base), {}, rank);
+  if (origin.server.version == 0 && base == paths_.single_aof)
+    origin = {.server = {.version = kVersionOfRedis6}, .is_stock = true};
+  // The node's own files tell it nothing new.
+  if (origin.is_stock || !has_data()) record_.server = origin.server;
 }
 
 void RedisAdoption::warn_about_unloaded_files() const {
@@ -445,7 +451,7 @@ void RedisAdoption::warn_about_unloaded_files() const {
 void RedisAdoption::accept_files() {
   if (decision_.action == Action::kServeAndDisregard) {
     record_.saved = {};
-    if (record_.rdb_version == 0) learn_rdb_version();
+    if (record_.server.version == 0) identify_server();
   }
   record_.dump.accept(dump_print_);
   if (config_.redis.appendonly) {

@@ -11,7 +11,6 @@
 #include "storage/data/type/sorted_set.h"
 #include "storage/snapshot/rdb/codec.h"
 #include "storage/snapshot/rdb/rdb_payload.h"
-#include "storage/snapshot/rdb/rdb_valkey.h"
 
 namespace raftkv::server {
 
@@ -23,7 +22,8 @@ std::string redis70_dump_payload(const data::ValueRef& value, data::TimeMs unix_
   storage::RdbBlock block;
   block.unix_epoch = unix_epoch;
   storage::RdbEncoder encoder(block);
-  storage::write_stream_for_valkey("", value, data::kNoExpiry, encoder);
+  storage::write_for({.version = storage::rdb::kVersionWritten}, "", value, data::kNoExpiry,
+                     encoder);
   block.bytes.erase(1, 1);  // the empty key after the type
   storage::append_footer(block.bytes);
   return std::move(block.bytes);
@@ -122,18 +122,19 @@ void KeyPropagator::send_container() {
     return send_fields(fields);
   }
   if (value.type() == data::Type::kStream && !out_.is_for_shard()) {
-    if (storage::has_unportable_text(value))
+    using enum storage::Feature;
+    const auto features = storage::features_of(value);
+    if (features.contains(kBoundaryText))
       return out_.add_obstacle(ReplicationObstacle::unportable_text(key_));
-    if (storage::has_newer_stream_state(value)) return send_stream(value);
+    if (!features.empty()) return send_stream(value, features.contains(kReleasedEntries));
   }
   send({"RESTORE", key_, "0", storage::dump_value(value, context_.databases.unix_epoch()).str(),
         "REPLACE"});
 }
 
 // Sends a stream that only Redis 8.8 can hold in full: first what the others can hold of it.
-void KeyPropagator::send_stream(const data::ValueRef& value) {
+void KeyPropagator::send_stream(const data::ValueRef& value, bool released) {
   const data::TimeMs epoch = context_.databases.unix_epoch();
-  const bool released = storage::has_released_entries(value);
   if (!released) send({"RESTORE", key_, "0", redis70_dump_payload(value, epoch), "REPLACE"});
   send_if_known(
       released ? ReplicationObstacle::released_entries(key_) : ReplicationObstacle::idempotency(),

@@ -70,7 +70,7 @@ class KeyPropagator {
 
   void send_string();
   void send_container();
-  void send_stream(const data::ValueRef& value);
+  void send_stream(const data::ValueRef& value, bool released);
   void send_fields(const Words& fields);
   void send_members(const Words& members);
   void send_scores(const Words& members);

@@ -13,7 +13,6 @@
 #include "storage/snapshot/format/crc64.h"
 #include "storage/snapshot/rdb/codec.h"
 #include "storage/snapshot/rdb/rdb_reader.h"
-#include "storage/snapshot/rdb/rdb_valkey.h"
 
 namespace raftkv::server {
 
@@ -163,30 +162,34 @@ class RdbTransfer::Pass final : private storage::ByteSource {
         obstacle && !replica_.rdb_only && obstacle->stops(replica_)) {
       return std::unexpected(*std::move(obstacle));
     }
+    using enum storage::Feature;
+    const auto features = storage::features_of(value);
+    if (features.contains(kBoundaryText) && replica_.server != Server::kRedis7)
+      return std::unexpected(ReplicationObstacle::unportable_text(key));
+    if (features.contains(kFieldTtls)) {
+      if (auto obstacle = ReplicationObstacle::field_ttls(key); obstacle.stops(replica_))
+        return std::unexpected(std::move(obstacle));
+      if (replica_.server != Server::kValkey9) return std::nullopt;
+      return encoded_for(storage::rdb::kVersionOfValkey);
+    }
+    if (!features.contains(kReleasedEntries) && !features.contains(kIdempotency))
+      return std::nullopt;
+    const auto obstacle = features.contains(kReleasedEntries)
+                              ? ReplicationObstacle::released_entries(key)
+                              : ReplicationObstacle::idempotency();
+    const Effect effect = meet(obstacle);
+    if (effect == Effect::kStops) return std::unexpected(obstacle);
+    if (effect != Effect::kLacks) return std::nullopt;
+    return encoded_for(storage::rdb::kVersionWritten);
+  }
+
+  // The current key, for a server with this RDB version.
+  std::string encoded_for(unsigned version) const {
     storage::RdbBlock block;
     storage::RdbEncoder out(block);
-    if (value.type() == data::Type::kStream) {
-      if (replica_.server != Server::kRedis7 && storage::has_unportable_text(value)) {
-        return std::unexpected(ReplicationObstacle::unportable_text(key));
-      }
-      if (!storage::has_newer_stream_state(value)) return std::nullopt;
-      const auto obstacle = storage::has_released_entries(value)
-                                ? ReplicationObstacle::released_entries(key)
-                                : ReplicationObstacle::idempotency();
-      const Effect effect = meet(obstacle);
-      if (effect == Effect::kStops) return std::unexpected(obstacle);
-      if (effect != Effect::kLacks) return std::nullopt;
-      out.database(reader_.database());
-      storage::write_stream_for_valkey(key, value, reader_.expiry_ms(), out);
-      return std::move(block.bytes);
-    }
-    if (!storage::has_field_ttls(value)) return std::nullopt;
-    if (auto obstacle = ReplicationObstacle::field_ttls(key); obstacle.stops(replica_))
-      return std::unexpected(std::move(obstacle));
-    if (replica_.server != Server::kValkey9) return std::nullopt;
     out.database(reader_.database());
-    out.begin_entry(key, storage::kTypeHashOfValkey, reader_.expiry_ms());
-    storage::encode_hash_for_valkey(value, out);
+    storage::write_for({.version = version}, reader_.key(), reader_.container(),
+                       reader_.expiry_ms(), out);
     return std::move(block.bytes);
   }
 

@@ -155,6 +155,28 @@ Element first_element(std::string_view bytes) {
 
 }  // namespace
 
+std::optional<std::string> with_short_backlens(std::string_view listpack) {
+  constexpr size_t kFirstLimit = 16'383;
+  if (listpack.size() <= kFirstLimit) return std::nullopt;
+  std::string result;
+  size_t copied = 0;
+  for (size_t at = kListpackHeaderBytes; at + 1 < listpack.size();) {
+    const std::string_view rest = listpack.substr(at);
+    const size_t size = first_element(rest).size;
+    if (size == 0 || size + 1 >= rest.size()) return std::nullopt;
+    if (rest[size] == 0) {  // the needless zero
+      result += listpack.substr(copied, at + size - copied);
+      result += '\x7f';  // the next seven bits, which now come first
+      copied = at + size + 2;
+    }
+    at += size_with_length(rest, size);
+  }
+  if (copied == 0) return std::nullopt;
+  result += listpack.substr(copied);
+  store_fixed(result.data(), static_cast<uint32_t>(result.size()));
+  return result;
+}
+
 ListpackWriter::ListpackWriter() {
   constexpr size_t kTypicalBytes = 1000;  // avoids most reallocations
   bytes_.reserve(kTypicalBytes);

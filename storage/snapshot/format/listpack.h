@@ -17,11 +17,15 @@
 namespace raftkv::storage {
 
 // False for the three string lengths whose listpack encoding differs between Redis 7, which we
-// follow, and Redis 8 and Valkey 9. Those two load the old encoding, but crash when they read the
-// element.
+// follow, and Redis 8.8 and Valkey 9.1. Those two load the old encoding, but crash when they read
+// the element.
 inline bool is_portable(std::string_view text) {
   return text.size() != 16'378 && text.size() != 2'097'146 && text.size() != 268'435'450;
 }
+
+// Converts a valid listpack to the form of Redis 8.8 and Valkey 9.1, which older servers misread.
+// Returns nothing if the two forms are the same.
+std::optional<std::string> with_short_backlens(std::string_view listpack);
 
 class ListpackWriter {
  public:

@@ -16,6 +16,7 @@
 
 #include "storage/data/value_ref.h"
 #include "storage/snapshot/format/rdb_input.h"
+#include "storage/snapshot/rdb/portability.h"
 #include "storage/snapshot/rdb/rdb_encoder.h"
 
 namespace raftkv::storage {
@@ -94,7 +95,8 @@ inline constexpr char kWithMemberTtls[] = "with per-member TTLs";
 
 // A hash with field TTLs, as Valkey and newer releases of Dragonfly write it.
 inline constexpr uint8_t kTypeHashOfValkey = 22;
-void encode_hash_for_valkey(const data::ValueRef& value, RdbEncoder& out);
+void write_hash_for_valkey(std::string_view key, const data::ValueRef& value,
+                           data::TimeMs expiry_ms, RdbEncoder& out);
 bool has_field_ttls(const data::ValueRef& value);
 
 // The opcode and name of the AUX fields that may follow a stream, and are a part of it (stream.cc).
@@ -102,21 +104,19 @@ bool has_field_ttls(const data::ValueRef& value);
 inline constexpr std::string_view kActiveTimesField = "\xfa\x0draftkv-active";
 inline constexpr std::string_view kActiveTimesName = kActiveTimesField.substr(2);
 
-// Writes a stream with its key and expiry in the format of Redis 7.0, which Valkey reads. The
-// stream must have no pending entries released by XNACK.
-void write_stream_for_valkey(std::string_view key, const data::ValueRef& value,
-                             data::TimeMs expiry_ms, RdbEncoder& out);
+// features_of() and write_for(), for a stream.
+std::set<Feature> stream_features(const data::ValueRef& value);
+void write_stream_for(RdbTarget target, std::string_view key, const data::ValueRef& value,
+                      data::TimeMs expiry_ms, RdbEncoder& out);
 
-// These write a value with its key and expiry in a format that Redis 5 and 6 read. A hash must have
-// no field TTLs, and a stream no entries released by XNACK.
+// These write a value with its key and expiry in a format that Redis 5 and 6 read. Field TTLs are
+// omitted.
 void write_hash_for_redis_6(std::string_view key, const data::ValueRef& value,
                             data::TimeMs expiry_ms, RdbEncoder& out);
 void write_list_for_redis_6(std::string_view key, const data::ValueRef& value,
                             data::TimeMs expiry_ms, RdbEncoder& out);
 void write_sorted_set_for_redis_6(std::string_view key, const data::ValueRef& value,
                                   data::TimeMs expiry_ms, RdbEncoder& out);
-void write_stream_for_redis_6(std::string_view key, const data::ValueRef& value,
-                              data::TimeMs expiry_ms, RdbEncoder& out);
 
 extern const TypeCodec kBloomCodec;
 extern const TypeCodec kHashCodec;

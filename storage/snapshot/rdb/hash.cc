@@ -55,8 +55,8 @@ uint8_t hash_code(const data::ValueRef& value) {
   return data::view_of<Hash>(value).is_small() ? kHashListpack : kTypeHashPlain;
 }
 
-void encode_hash_fields(const Hash& hash, RdbEncoder& out) {
-  const data::TimeMs earliest = hash.earliest_expiry();
+void encode_hash_fields(const Hash& hash, bool with_ttls, RdbEncoder& out) {
+  const data::TimeMs earliest = with_ttls ? hash.earliest_expiry() : data::kNoExpiry;
   if (earliest != data::kNoExpiry) out.time(earliest);
   out.length(hash.size());
   for (data::Cursor at = hash.first(); at; at.next()) {
@@ -72,7 +72,7 @@ void encode_hash_fields(const Hash& hash, RdbEncoder& out) {
 
 void encode_hash(const data::ValueRef& value, RdbEncoder& out) {
   const auto hash = data::view_of<Hash>(value);
-  if (!hash.is_small()) return encode_hash_fields(hash, out);
+  if (!hash.is_small()) return encode_hash_fields(hash, /*with_ttls=*/true, out);
   ListpackWriter packed;
   for (data::Cursor at = hash.first(); at; at.next()) {
     const data::Record field = at.record();
@@ -282,7 +282,9 @@ bool has_field_ttls(const data::ValueRef& value) {
   return value.type() == Hash::kType && data::view_of<Hash>(value).size_with_expiry() != 0;
 }
 
-void encode_hash_for_valkey(const data::ValueRef& value, RdbEncoder& out) {
+void write_hash_for_valkey(std::string_view key, const data::ValueRef& value,
+                           data::TimeMs expiry_ms, RdbEncoder& out) {
+  out.begin_entry(key, kTypeHashOfValkey, expiry_ms);
   const auto hash = data::view_of<Hash>(value);
   out.length(hash.size());
   for (data::Cursor at = hash.first(); at; at.next()) {
@@ -290,13 +292,14 @@ void encode_hash_for_valkey(const data::ValueRef& value, RdbEncoder& out) {
     out.string(at.value());
     const data::TimeMs expiry = hash.expiry(at.key());
     expiry == data::kNoExpiry ? out.little_endian(UINT64_MAX, 8) : out.time(expiry);
+    out.pause();
   }
 }
 
 void write_hash_for_redis_6(std::string_view key, const data::ValueRef& value,
                             data::TimeMs expiry_ms, RdbEncoder& out) {
   out.begin_entry(key, kTypeHashPlain, expiry_ms);
-  encode_hash_fields(data::view_of<Hash>(value), out);
+  encode_hash_fields(data::view_of<Hash>(value), /*with_ttls=*/false, out);
 }
 
 const TypeCodec kHashCodec = {.type = data::Type::kHash,

@@ -231,15 +231,25 @@ bool RdbReader::read_key_of_type(uint8_t type, std::string unsupported,
   return true;
 }
 
-void RdbReader::copy_containers_to(CopyPiece copy) {
+void RdbReader::copy_containers_to(CopyPiece copy, RdbInput::Tap copy_stream_node) {
   options_.skips_containers = true;
   copy_ = std::move(copy);
+  copy_stream_node_ = std::move(copy_stream_node);
 }
 
 std::optional<bool> RdbReader::skip_or_copy_container(uint8_t code) {
   if (!copy_ || code == rdb::kTypeString) return skip_container(code, input_);
-  input_.set_tap([this, code](std::string_view piece) { copy_(code, piece); });
-  const std::optional<bool> skipped = skip_container(code, input_);
+  const auto tap = [this, code](std::string_view piece) { copy_(code, piece); };
+  const auto copy_stream_node = [&] {
+    input_.set_tap({});
+    std::string_view listpack;
+    if (!input_.string(listpack, value_memory_, "a stream node")) return false;
+    copy_stream_node_(listpack);
+    input_.set_tap(tap);
+    return true;
+  };
+  input_.set_tap(tap);
+  const std::optional<bool> skipped = skip_container(code, input_, copy_stream_node);
   input_.set_tap({});
   return skipped;
 }

@@ -61,8 +61,9 @@ class RdbReader {
 
   // Turns on RdbReaderOptions::skips_containers, and passes the encoding of each skipped container
   // to `copy`, in pieces. database(), key() and expiry_ms() are already valid during these calls.
+  // The listpacks of a stream go to `copy_stream_node` instead, decompressed.
   using CopyPiece = std::function<void(uint8_t type, std::string_view piece)>;
-  void copy_containers_to(CopyPiece copy);
+  void copy_containers_to(CopyPiece copy, RdbInput::Tap copy_stream_node);
 
   // From now on times are converted for a dataset with this epoch (data::Databases::unix_epoch).
   void set_unix_epoch(data::TimeMs epoch) { unix_epoch_ = epoch; }
@@ -103,6 +104,7 @@ class RdbReader {
   RdbInput input_;
   RdbReaderOptions options_;
   CopyPiece copy_;
+  RdbInput::Tap copy_stream_node_;
   unsigned version_ = 0;  // 0: the header was not read yet
   bool ended_ = false;
   bool checksum_missing_ = false;

@@ -1,11 +1,15 @@
 #include "storage/snapshot/rdb/rdb_valkey.h"
 
-#include <utility>
+#include <fmt/format.h>
 
 #include <algorithm>
+#include <utility>
+
 #include "base/printable_key.h"
 #include "base/wire.h"
+#include "storage/data/type/hash.h"
 #include "storage/snapshot/format/crc64.h"
+#include "storage/snapshot/format/listpack.h"
 #include "storage/snapshot/rdb/codec.h"
 #include "storage/snapshot/rdb/rdb_packer.h"
 #include "storage/snapshot/rdb/rdb_reader.h"
@@ -14,68 +18,51 @@ namespace raftkv::storage {
 namespace {
 
 constexpr unsigned kVersionOfRedis4 = 8;  // the first with binary scores
-
-void encode_key_for_version(const RdbReader& reader, unsigned version, RdbEncoder& out) {
-  using data::Type;
-  const std::string_view key = reader.key();
-  const data::ValueRef& value = reader.container();
-  const data::TimeMs expiry_ms = reader.expiry_ms();
-  const Type type = reader.type();
-  if (type == Type::kString) return out.string_entry(key, reader.value(), expiry_ms);
-  const bool is_plain_stream = type == Type::kStream && !has_released_entries(value);
-  const bool for_valkey = version >= rdb::kVersionOfValkey;
-  if (version < rdb::kVersionWritten) {
-    if (type == Type::kHash) return write_hash_for_redis_6(key, value, expiry_ms, out);
-    if (type == Type::kList) return write_list_for_redis_6(key, value, expiry_ms, out);
-    if (type == Type::kZset) return write_sorted_set_for_redis_6(key, value, expiry_ms, out);
-    if (is_plain_stream) return write_stream_for_redis_6(key, value, expiry_ms, out);
-  }
-  if (is_plain_stream && (for_valkey || version <= rdb::kVersionWithFieldTtls))
-    return write_stream_for_valkey(key, value, expiry_ms, out);
-  if (for_valkey && has_field_ttls(value)) {
-    out.begin_entry(key, kTypeHashOfValkey, expiry_ms);
-    return encode_hash_for_valkey(value, out);
-  }
-  const TypeCodec& codec = codec_of(type);
-  out.begin_entry(key, codec.code(value), expiry_ms);
-  codec.encode(value, out);
-}
+constexpr size_t kBlockBytes = size_t{1} << 20;
 
 // Encodes the items of a snapshot again, for another server.
 class SnapshotRewriter {
  public:
-  SnapshotRewriter(ByteSource& snapshot, const WritePiece& write)
-      : reader_(snapshot, {.own = true}), write_(write) {}
+  struct Options {
+    RdbTarget target;
+    bool keeps_own_fields = false;
+    bool omits_field_ttls = false;
+  };
 
-  Result<> run(unsigned version, bool keeps_own_fields) {
+  SnapshotRewriter(ByteSource& snapshot, const Options& options, const WritePiece& write)
+      : reader_(snapshot, {.own = true}), options_(options), write_(write) {}
+
+  Result<Caveats> run() {
     Item item = RAFTKV_TRY(reader_.next());
-    const bool needs_newer = version == 0 || reader_.version() > rdb::kVersionWritten;
-    version = std::max(version, needs_newer ? reader_.version() : kVersionOfRedis4);
+    unsigned version =
+        target_.version == 0 ? rdb::kVersionWritten : std::max(target_.version, kVersionOfRedis4);
+    if (reader_.version() > rdb::kVersionWritten && !options_.omits_field_ttls)
+      version = std::max(version, reader_.version());
     out_.header(version);
-    if (version >= rdb::kVersionWritten) {
-      reader_.copy_containers_to(
-          [this](uint8_t type, std::string_view piece) { copy_piece(type, piece); });
+    if (target_.version == 0 || target_.version >= rdb::kVersionWritten) {
+      reader_.copy_containers_to(std::bind_front(&SnapshotRewriter::copy_piece, this),
+                                 std::bind_front(&SnapshotRewriter::copy_stream_node, this));
     }
     while (item != Item::kEnd && written_) {
       const bool is_own_field = item == Item::kAux && reader_.name().starts_with("raftkv");
       if (is_own_field && reader_.name() == kActiveTimesName) {
         copy_active_times();
-      } else if (keeps_own_fields || !is_own_field) {
-        RAFTKV_TRY(encode(item, version));
+      } else if (options_.keeps_own_fields || !is_own_field) {
+        RAFTKV_TRY(encode(item));
       }
       out_.pause();
       item = RAFTKV_TRY(reader_.next());
     }
     out_.end_mark();
     flush(/*ends=*/true);
-    return written_;
+    RAFTKV_TRY(written_);
+    return caveats_;
   }
 
  private:
   using Item = RdbReader::Item;
-  static constexpr size_t kBlockBytes = size_t{1} << 20;
 
-  Result<> encode(Item item, unsigned version) {
+  Result<> encode(Item item) {
     if (item == Item::kAux) out_.aux(reader_.name(), reader_.value());
     if (item == Item::kLibrary) out_.library(reader_.value());
     if (item == Item::kResize) {
@@ -83,15 +70,31 @@ class SnapshotRewriter {
       out_.database(database_, reader_.keys_announced(), reader_.keys_with_expiry_announced());
     }
     if (item != Item::kKey || std::exchange(copies_key_, false)) return {};
-    if (version >= rdb::kVersionOfValkey && reader_.type() == data::Type::kStream &&
-        has_released_entries(reader_.container())) {
-      return std::unexpected(
-          "Valkey's format cannot store the entries that XNACK has released in " +
-          printable_key(reader_.key()) + "; claim or acknowledge them");
-    }
     select_database();
-    encode_key_for_version(reader_, version, out_);
+    const std::string_view key = reader_.key();
+    if (reader_.type() != data::Type::kString) return encode_container(key, reader_.container());
+    out_.string_entry(key, reader_.value(), reader_.expiry_ms());
     return {};
+  }
+
+  Result<> encode_container(std::string_view key, const data::ValueRef& value) {
+    const std::set<Feature> features = features_of(value);
+    if (target_.is_valkey() && features.contains(Feature::kReleasedEntries)) {
+      return std::unexpected(
+          fmt::format("{} {}", printable_key(key), caveat_of(Feature::kReleasedEntries)));
+    }
+    for (const Feature feature : features) meet(feature);
+    if (options_.omits_field_ttls && features.contains(Feature::kFieldTtls)) {
+      write_hash_for_redis_6(key, value, reader_.expiry_ms(), out_);
+    } else {
+      write_for(target_, key, value, reader_.expiry_ms(), out_);
+    }
+    return {};
+  }
+
+  void meet(Feature feature) {
+    if (!target_.supports(feature) && !caveats_.contains(feature))
+      caveats_[feature] = printable_key(reader_.key());
   }
 
   void select_database() {
@@ -105,6 +108,13 @@ class SnapshotRewriter {
       out_.begin_entry(reader_.key(), type, reader_.expiry_ms());
     }
     block_.bytes += piece;
+    out_.pause();
+  }
+
+  void copy_stream_node(std::string_view listpack) {
+    const auto shortened = with_short_backlens(listpack);
+    if (shortened) meet(Feature::kBoundaryText);
+    out_.string(shortened && target_.has_short_backlens ? *shortened : listpack);
     out_.pause();
   }
 
@@ -124,7 +134,10 @@ class SnapshotRewriter {
   }
 
   RdbReader reader_;
+  const Options options_;
+  const RdbTarget& target_ = options_.target;
   const WritePiece& write_;
+  Caveats caveats_;
   Result<> written_;
   RdbPacker packer_{/*compress=*/true};
   RdbBlock block_;
@@ -134,14 +147,42 @@ class SnapshotRewriter {
   bool copies_key_ = false;  // copy_piece() has begun the current key
 };
 
-}  // namespace
-
-Result<> rewrite_for_valkey(ByteSource& snapshot, const WritePiece& write) {
-  return SnapshotRewriter(snapshot, write).run(rdb::kVersionOfValkey, /*keeps_own_fields=*/true);
+void append_command(std::initializer_list<std::string_view> words, std::string& out) {
+  out += fmt::format("*{}\r\n", words.size());
+  for (const std::string_view word : words) out += fmt::format("${}\r\n{}\r\n", word.size(), word);
 }
 
-Result<> rewrite_as_dump(ByteSource& snapshot, unsigned version, const WritePiece& write) {
-  return SnapshotRewriter(snapshot, write).run(version, /*keeps_own_fields=*/false);
+}  // namespace
+
+Result<> write_field_ttls_as_commands(ByteSource& snapshot, const WritePiece& write) {
+  RdbReader reader(snapshot, {.own = true, .skips_containers = true});
+  std::string commands;
+  while (RAFTKV_TRY(reader.next()) != RdbReader::Item::kEnd) {
+    if (!has_field_ttls(reader.container())) continue;
+    append_command({"SELECT", std::to_string(reader.database())}, commands);
+    const auto hash = data::view_of<data::Hash>(reader.container());
+    for (data::Cursor at = hash.first(); at; at.next()) {
+      const data::TimeMs expiry = hash.expiry(at.key());
+      if (expiry == data::kNoExpiry) continue;
+      append_command({"HPEXPIREAT", reader.key(), std::to_string(expiry), "FIELDS", "1", at.key()},
+                     commands);
+      if (commands.size() >= kBlockBytes) RAFTKV_TRY(write(std::exchange(commands, {})));
+    }
+    reader.release_value();
+  }
+  return write(commands);
+}
+
+Result<> rewrite_for_valkey(ByteSource& snapshot, const WritePiece& write) {
+  const RdbTarget valkey{.version = rdb::kVersionOfValkey};
+  RAFTKV_TRY(SnapshotRewriter(snapshot, {.target = valkey, .keeps_own_fields = true}, write).run());
+  return {};
+}
+
+Result<Caveats> rewrite_as_dump(ByteSource& snapshot, RdbTarget target, const WritePiece& write,
+                                bool omits_field_ttls) {
+  return SnapshotRewriter(snapshot, {.target = target, .omits_field_ttls = omits_field_ttls}, write)
+      .run();
 }
 
 }  // namespace raftkv::storage

@@ -19,7 +19,6 @@
 #include "storage/snapshot/format/listpack.h"
 #include "storage/snapshot/format/stream_node.h"
 #include "storage/snapshot/rdb/codec.h"
-#include "storage/snapshot/rdb/rdb_valkey.h"
 
 namespace raftkv::storage {
 namespace {
@@ -43,6 +42,23 @@ constexpr uint8_t kStreamCodes[] = {kTypeStreamV1, kTypeStreamWithCounts,
 constexpr size_t kTimesPerAuxFieldMax = 1024;
 constexpr size_t kTimeBytes = 8;
 constexpr uint64_t kNeverInFile = ~uint64_t{0};
+
+bool has_released_entries(const data::ValueRef& value) {
+  const StreamGroups groups = data::view_of<Stream>(value).groups();
+  return std::ranges::any_of(groups.all(), [&groups](const auto& group) {
+    return static_cast<bool>(groups.pending(group.info.number, StreamGroups::kReleased, {}));
+  });
+}
+
+bool has_boundary_text(const data::ValueRef& value) {
+  for (Stream::Iterator entry = data::view_of<Stream>(value).at(0); entry; entry.next()) {
+    for (Stream::Fields fields = entry.fields(); fields.left() != 0;) {
+      const auto field = fields.next();
+      if (!is_portable(field.name) || !is_portable(field.value)) return true;
+    }
+  }
+  return false;
+}
 
 uint8_t stream_code(const data::ValueRef& value) {
   if (has_released_entries(value)) return kTypeStreamWithReleased;
@@ -174,7 +190,8 @@ void write_producers(const StreamProducers& producers, RdbEncoder& out) {
   out.length(state.duplicates);
 }
 
-void encode_stream_as(uint8_t code, const data::ValueRef& value, RdbEncoder& out) {
+void encode_stream_as(uint8_t code, bool short_backlens, const data::ValueRef& value,
+                      RdbEncoder& out) {
   const auto stream = data::view_of<Stream>(value);
   uint64_t nodes = 0;
   for_each_node(stream, [&](StreamId, const std::string&) { ++nodes; });
@@ -182,7 +199,8 @@ void encode_stream_as(uint8_t code, const data::ValueRef& value, RdbEncoder& out
   for_each_node(stream, [&](StreamId id, const std::string& listpack) {
     out.length(sizeof(id));
     write_bytes(id, out);
-    out.string(listpack);
+    const auto shortened = short_backlens ? with_short_backlens(listpack) : std::nullopt;
+    out.string(shortened ? *shortened : listpack);
     out.pause();
   });
   const Stream::Head head = stream.head();
@@ -198,7 +216,7 @@ void encode_stream_as(uint8_t code, const data::ValueRef& value, RdbEncoder& out
 }
 
 void encode_stream(const data::ValueRef& value, RdbEncoder& out) {
-  encode_stream_as(stream_code(value), value, out);
+  encode_stream_as(stream_code(value), /*short_backlens=*/false, value, out);
 }
 
 // --- reading -----------------------------------------------------------------------------------
@@ -456,37 +474,22 @@ bool decode_stream(ValueInput& input, data::ValueRef& value) {
 
 }  // namespace
 
-bool has_released_entries(const data::ValueRef& value) {
-  const StreamGroups groups = data::view_of<Stream>(value).groups();
-  return std::ranges::any_of(groups.all(), [&groups](const auto& group) {
-    return static_cast<bool>(groups.pending(group.info.number, StreamGroups::kReleased, {}));
-  });
+std::set<Feature> stream_features(const data::ValueRef& value) {
+  std::set<Feature> features;
+  if (data::view_of<Stream>(value).producers().used()) features.insert(Feature::kIdempotency);
+  if (has_released_entries(value)) features.insert(Feature::kReleasedEntries);
+  if (has_boundary_text(value)) features.insert(Feature::kBoundaryText);
+  return features;
 }
 
-bool has_unportable_text(const data::ValueRef& value) {
-  for (Stream::Iterator entry = data::view_of<Stream>(value).at(0); entry; entry.next()) {
-    for (Stream::Fields fields = entry.fields(); fields.left() != 0;) {
-      const auto field = fields.next();
-      if (!is_portable(field.name) || !is_portable(field.value)) return true;
-    }
-  }
-  return false;
-}
-
-void write_stream_for_valkey(std::string_view key, const data::ValueRef& value,
-                             data::TimeMs expiry_ms, RdbEncoder& out) {
-  out.begin_entry(key, kTypeStreamWithCounts, expiry_ms);
-  encode_stream_as(kTypeStreamWithCounts, value, out);
-}
-
-bool has_newer_stream_state(const data::ValueRef& value) {
-  return value.type() == Stream::kType && stream_code(value) != kTypeStreamWithCounts;
-}
-
-void write_stream_for_redis_6(std::string_view key, const data::ValueRef& value,
-                              data::TimeMs expiry_ms, RdbEncoder& out) {
-  out.begin_entry(key, kTypeStreamV1, expiry_ms);
-  encode_stream_as(kTypeStreamV1, value, out);
+void write_stream_for(RdbTarget target, std::string_view key, const data::ValueRef& value,
+                      data::TimeMs expiry_ms, RdbEncoder& out) {
+  uint8_t code = stream_code(value);
+  if (code != kTypeStreamWithReleased && target.version != 0 &&
+      !target.supports(Feature::kIdempotency))
+    code = target.version < rdb::kVersionWritten ? kTypeStreamV1 : kTypeStreamWithCounts;
+  out.begin_entry(key, code, expiry_ms);
+  encode_stream_as(code, target.has_short_backlens, value, out);
 }
 
 const TypeCodec kStreamCodec = {.type = Stream::kType,

@@ -62,10 +62,14 @@ bool skip_list(RdbInput& in, std::string_view layout) {
 }
 
 // `consumer`: the layout of a consumer's name and times.
-bool skip_stream(RdbInput& in, std::string_view consumer) {
+bool skip_stream(RdbInput& in, std::string_view consumer, const std::function<bool()>& read_node) {
+  uint64_t nodes = 0;
   uint64_t groups = 0;
-  if (!skip_list(in, "ss") || !skip_fields(in, "llllllll") || !in.length(groups, kSkippedValue))
-    return false;
+  if (!in.length(nodes, kSkippedValue)) return false;
+  for (; nodes != 0; --nodes) {
+    if (!skip_fields(in, "s") || !(read_node ? read_node() : skip_fields(in, "s"))) return false;
+  }
+  if (!skip_fields(in, "llllllll") || !in.length(groups, kSkippedValue)) return false;
   for (uint64_t consumers = 0; groups != 0; --groups) {
     if (!skip_fields(in, "slll") || !skip_list(in, "888l") || !in.length(consumers, kSkippedValue))
       return false;
@@ -133,7 +137,8 @@ const UnsupportedType* find_unsupported_type(uint8_t code) {
 
 }  // namespace
 
-std::optional<bool> skip_container(uint8_t code, RdbInput& in) {
+std::optional<bool> skip_container(uint8_t code, RdbInput& in,
+                                   const std::function<bool()>& read_stream_node) {
   enum class Code : uint8_t {
     kSet = 2,
     kHash = 4,
@@ -161,9 +166,9 @@ std::optional<bool> skip_container(uint8_t code, RdbInput& in) {
     case Code::kQuicklist:
       return skip_list(in, "ls");
     case Code::kStream:
-      return skip_stream(in, "s8");
+      return skip_stream(in, "s8", read_stream_node);
     case Code::kStreamWithActiveTimes:
-      return skip_stream(in, "s88");
+      return skip_stream(in, "s88", read_stream_node);
     default:
       return std::nullopt;
   }

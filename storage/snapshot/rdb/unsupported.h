@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 
@@ -20,8 +21,10 @@ uint32_t cluster_version_of_type(uint8_t code);
 [[nodiscard]] bool skip_unsupported_value(uint8_t code, RdbInput& in, std::string& what);
 
 // Skips a hash, list, set, sorted set or stream in one of the common encodings, without validating
-// its elements. Returns nothing, and reads nothing, for any other `code`.
-[[nodiscard]] std::optional<bool> skip_container(uint8_t code, RdbInput& in);
+// its elements. Returns nothing, and reads nothing, for any other `code`. If `read_stream_node` is
+// set, it must consume each listpack of a stream.
+[[nodiscard]] std::optional<bool> skip_container(
+    uint8_t code, RdbInput& in, const std::function<bool()>& read_stream_node = {});
 
 // Skips the data of a module that belongs to no key, and sets `module_name`.
 [[nodiscard]] bool skip_module_data(RdbInput& in, std::string& module_name);

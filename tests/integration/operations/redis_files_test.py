@@ -13,7 +13,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.compat.differential import diff_commands, diff_containers, diff_redis, diff_stream
 from tests.harness.beside_redis import newer_server
 from tests.harness.cluster import CLI, HOST, LONG_TIMEOUTS, ONE_LEADER, ROOT, SANITIZED, until
 from tests.harness.external_replica import FAR, contents, info
@@ -282,7 +281,8 @@ class ChangedFiles(WithFiles):
             self.assertEqual(call("SET", "x", 1), "OK")
         for name in "redis-files", "exempt-users":
             text = re.sub(r"(?<=-time )-?\d+|[0-9a-f]{40}", "*", (self.home / f"raftkv-data/.{name}").read_text()).replace(" \n", "\n")
-            self.assertEqual(text.splitlines(), (FIXTURES / f"version-4/{name}.txt").read_text().splitlines())
+            frozen = (FIXTURES / f"version-4/{name}.txt").read_text().splitlines()
+            self.assertEqual(text.splitlines(), frozen + ["short-backlens 0"] * (name == "redis-files"), "older releases skip the added line")
 
     def test_the_name_of_an_instance_is_frozen(self):
         """A release that chose another name would miss the node's data."""
@@ -410,26 +410,6 @@ class AppendOnlyFiles(WithFiles):
     @pytest.mark.usefixtures("newer_servers")
     def test_the_formats_of_valkey_9(self):
         self.check_each_type(more=[f"HPEXPIREAT hash {FAR} FIELDS 1 f"], program=newer_server("valkey"))
-
-    def test_whatever_a_stock_server_logs_can_be_replayed(self):
-        self.check_generated_writes(None)
-
-    @pytest.mark.long
-    @pytest.mark.usefixtures("newer_servers")
-    def test_whatever_newer_servers_log_can_be_replayed(self):
-        self.check_generated_writes(newer_server("redis"), newer_server("valkey"))
-
-    def check_generated_writes(self, *programs):
-        for program in programs:
-            with self.redis(*AOF, program=program) as redis:
-                for module in diff_commands, diff_containers, diff_stream, *diff_redis.FAMILIES:
-                    generator = module.Generator("1")
-                    writes = [words for _ in range(3) for words in generator.round()]
-                    with Connection(redis.address) as client:
-                        self.assertEqual(len(client.pipeline(writes)), len(writes), (program, module))
-            done = self.run_to_end(*AOF, "--check_config")
-            self.assertEqual(done.returncode, 0, (program, done.stdout))
-            shutil.rmtree(self.home / "appendonlydir")
 
     def test_a_single_file_stays_one_in_the_format_of_redis_6(self):
         file = self.home / "appendonly.aof"

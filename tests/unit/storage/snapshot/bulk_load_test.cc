@@ -124,7 +124,7 @@ TEST_F(BulkLoad, ADumpHasTheSameDataAsItsSnapshot) {
     const auto rewrite = [&](std::string_view bytes) {
       storage::ViewSource source(bytes);
       dump.clear();
-      return storage::rewrite_as_dump(source, version, [&](std::string_view piece) {
+      return storage::rewrite_as_dump(source, {.version = version}, [&](std::string_view piece) {
         dump += piece;
         return Result<>();
       });
