@@ -1,5 +1,5 @@
 // Decides whose data a node that replaces Redis starts with. It does no I/O. The rules are in
-// docs/operating/replacing-redis.md.
+// docs/internals/redis-files.md.
 #pragma once
 
 #include <cstdint>

@@ -146,8 +146,9 @@ Result<> claim_data_directory(const Config& config, const RedisPaths& paths) {
   const RedisOptions& redis = config.given.redis();
   LOG_IF(WARNING, !may_exist(paths.import_marker())) << fmt::format(
       "{} was created by release 1.2, and now belongs to the instance with dbfilename '{}'. If it "
-      "has another instance's data, stop this node, and see \"Existing data\" in "
-      "docs/operating/replacing-redis.md",
+      "has another instance's data, stop this node, and see \"Instances that share a directory\" "
+      "in "
+      "docs/operating/upgrades.md",
       config.data_dir, redis.dbfilename);
   return storage::replace_file(marker, redis.instance_name());
 }
