@@ -172,7 +172,7 @@ class DeclaredUsers(InFolder):
         self.assertEqual(call("GET", "x", login=["admin"]), b"1")
 
     def test_a_settings_file_of_raftkv_still_yields_to_the_stored_password(self):
-        flag = "--config=" + self.write("raftkv.conf", "requirepass = old", f"standalone_listen = {HOST}:6379")
+        flag = "--config=" + self.write("raftkv.conf", "requirepass = old", "data_dir = own", f"standalone_listen = {HOST}:6379")
         with self.running(flag):
             self.assertEqual(call("CONFIG", "SET", "requirepass", "new", login=["old"]), "OK")
         self.start(flag, "--port", "6380", awaited="requirepass has no effect")
