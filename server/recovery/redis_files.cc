@@ -193,6 +193,13 @@ Result<> rename_draft(const std::string& path) {
   return sync_parent(path);
 }
 
+// True if commands may follow the RDB data, which ends with a checksum.
+bool may_end_with_command(const std::string& path) {
+  std::string end(2, '\0');
+  std::ifstream(path, std::ios::binary).seekg(-2, std::ios::end).read(end.data(), 2);
+  return end == "\r\n";
+}
+
 RedisFiles::Content text_content(std::string_view text) {
   return [text](const storage::WritePiece& write) { return write(text); };
 }
@@ -491,8 +498,10 @@ Result<> RedisFiles::invalidate_aof() {
     RAFTKV_TRY(write_draft(path, path, text_content(kAofPlaceholder)));
     RAFTKV_TRY(rename_draft(path));
   }
-  // The base of the last stop is a dump, and no other one is more recent.
-  if (has_own_base && ::rename(own_base().c_str(), paths_.last_dump().c_str()) == 0) files.clear();
+  // No dump is more recent than the base of the last stop.
+  if (has_own_base && !may_end_with_command(own_base()) &&
+      ::rename(own_base().c_str(), paths_.last_dump().c_str()) == 0)
+    files.clear();
   for (const std::string& file : files) {
     if (::unlink(file.c_str()) != 0) return file_operation_error("remove", file);
   }

@@ -237,6 +237,15 @@ class BackupJobs(Saving):
         self.mount("-t", "tmpfs", "tmpfs", at=self.home / "appendonlydir")
         self.check_copies_of_the_append_only_directory()
 
+    def test_a_base_with_commands_does_not_become_the_last_dump(self):
+        with self.running(*self.NO_SAVE_POINTS):
+            self.assertEqual([call("HSET", "hash", "field", 1), call("HEXPIRE", "hash", 100_000, "FIELDS", 1, "field")], [1, [1]])
+        self.assertIn(b"HPEXPIREAT", (self.home / "appendonlydir/appendonly.aof.raftkv.base.rdb").read_bytes())
+        with self.running(*self.NO_SAVE_POINTS):
+            (self.home / self.write("copy/dump.rdb")).write_bytes(self.last_dump())
+        self.start("--dir", "copy")
+        self.assertGreater(call("HTTL", "hash", "FIELDS", 1, "field")[0], 0)
+
     @pytest.mark.long
     def test_appendonly_implies_the_default_save_points(self):
         self.start(*self.NO_SAVE_POINTS)
