@@ -350,7 +350,13 @@ bool Leader::transfer(NodeId target) {
   return transfer_.start(target, peers_);
 }
 
+// The request shows that `from` was still in this term after its reads had arrived, just as a reply
+// to a round would. If the two nodes are a quorum, no later leader had been elected by then.
 void Leader::add_remote_read(NodeId from, uint64_t number) {
+  const auto confirms = [&](NodeId id) { return uint64_t{id == core_.self() || id == from}; };
+  const bool confirmed = majority_reached(core_.config(), confirms) != 0;
+  if (confirmed && core_.commit() >= noop_index_)
+    return core_.send(from, core_.term(), ReadReply{.number = number, .index = core_.commit()});
   reads_.add_remote({from, number}, core_.log.last_index());
 }
 

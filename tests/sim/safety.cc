@@ -325,7 +325,8 @@ bool Safety::holds(raft::NodeId id, raft::Index index, raft::Term term) const {
 
 // --- promises ----------------------------------------------------------------------------------
 
-void Safety::sent(const raft::Message& message) {
+uint64_t Safety::sent(const raft::Message& message) {
+  ++messages_;
   const SimNode& from = *nodes_[message.from - 1];
   const storage::MemoryLogStore& disk = from.log_store();
   if (const auto* reply = std::get_if<raft::VoteReply>(&message.body)) {
@@ -347,6 +348,10 @@ void Safety::sent(const raft::Message& message) {
   } else if (const auto* beat = std::get_if<raft::HeartbeatReply>(&message.body)) {
     uint64_t& newest = answered_[{message.term, who(message.from)}];
     newest = std::max(newest, beat->round);
+  } else if (const auto* read = std::get_if<raft::ReadRequest>(&message.body)) {
+    read_requests_[{message.from, read->number}] = messages_;
+  } else if (const auto* grant = std::get_if<raft::ReadReply>(&message.body)) {
+    if (!grant->refused) check_read_index(message, *grant);
   } else if (std::holds_alternative<raft::TimeoutNow>(message.body)) {
     const SimNode& to = *nodes_[message.to - 1];
     if (to.sound() && !lost_(to) &&
@@ -354,6 +359,35 @@ void Safety::sent(const raft::Message& message) {
       fail_(fmt::format("node {} hands leadership to node {}, which lacks a part of its log",
                         message.from, message.to));
     }
+  }
+  return messages_;
+}
+
+void Safety::delivered(const raft::Message& message, uint64_t serial) {
+  const auto leader = leader_of_term_.find(message.term);
+  if (leader == leader_of_term_.end() || leader->second != message.to) return;
+  if (std::holds_alternative<raft::AppendReply>(message.body) ||
+      std::holds_alternative<raft::HeartbeatReply>(message.body) ||
+      std::holds_alternative<raft::ReadRequest>(message.body)) {
+    uint64_t& newest = heard_[{message.term, message.from}];
+    newest = std::max(newest, serial);
+  }
+}
+
+// A stale read needs a rare partition, so this checks the leader's evidence instead: a quorum must
+// have been in the leader's term when the follower asked, or later.
+void Safety::check_read_index(const raft::Message& message, const raft::ReadReply& reply) {
+  const SimNode& leader = *nodes_[message.from - 1];
+  if (leader.profile().read_mode == server::ReadMode::kLease) return;  // see check_lease()
+  const uint64_t asked = read_requests_.at({message.to, reply.number});
+  const auto confirms = [&](raft::NodeId id) {
+    return id == message.from || heard_[{message.term, id}] >= asked;
+  };
+  // The membership may have changed in this turn, after the read was confirmed.
+  if (!majority(core_of(leader).membership().membership, confirms) &&
+      !majority(seen_[message.from].membership.membership, confirms)) {
+    fail_(fmt::format("leader {} of term {} grants a read of node {} that no quorum has confirmed",
+                      message.from, message.term, message.to));
   }
 }
 

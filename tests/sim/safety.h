@@ -28,8 +28,9 @@ class Safety {
   void check_core(SimNode& node);
   // `node` has handed a write to its disk.
   void written(const SimNode& node, const raft::DiskWrite& persist);
-  // `message` leaves its sender's process.
-  void sent(const raft::Message& message);
+  // `message` leaves its sender's process. Returns its serial number among all messages.
+  uint64_t sent(const raft::Message& message);
+  void delivered(const raft::Message& message, uint64_t serial);
 
   // The last entry that is known to be committed. A read that begins now must see it.
   raft::Index committed() const { return committed_.empty() ? 0 : committed_.rbegin()->first; }
@@ -101,6 +102,7 @@ class Safety {
   void check_queues(SimNode& node, const Seen& seen);
   void check_election(const SimNode& node, const Seen& seen);
   void check_vote(const raft::Message& message);
+  void check_read_index(const raft::Message& message, const raft::ReadReply& reply);
   bool holds(raft::NodeId id, raft::Index index, raft::Term term) const;
   bool majority_holds(const raft::Membership& membership, raft::Index index, raft::Term term) const;
   bool majority_chose(const raft::Membership& membership, raft::NodeId leader,
@@ -110,6 +112,7 @@ class Safety {
   std::function<bool(const SimNode&)> lost_;
   std::function<void(std::string)> fail_;
   uint64_t states_ = 0;
+  uint64_t messages_ = 0;
 
   std::map<raft::NodeId, Seen> seen_;
   // Facts that must stay true.
@@ -119,6 +122,10 @@ class Safety {
   std::map<std::pair<raft::Index, raft::Term>, raft::Membership> memberships_;
   // By term and node: the newest round of that term's leader that the node has answered.
   std::map<std::pair<raft::Term, Who>, uint64_t> answered_;
+  // Serial numbers: of each ReadRequest, by its sender and number; and of the newest message that
+  // the leader of a term has received from a follower in that term.
+  std::map<std::pair<raft::NodeId, uint64_t>, uint64_t> read_requests_;
+  std::map<std::pair<raft::Term, raft::NodeId>, uint64_t> heard_;
   std::map<std::pair<raft::Index, raft::Term>, Written> written_;
   std::map<raft::Index, Committed> committed_;
   std::map<raft::Index, Applied> applied_;

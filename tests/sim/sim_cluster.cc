@@ -234,7 +234,7 @@ void SimCluster::fail(std::string what) {
 // Messages are encoded and decoded, as between real nodes.
 void SimCluster::route(raft::Message message) {
   ++totals_.messages;
-  safety_.sent(message);
+  const uint64_t serial = safety_.sent(message);
   if (message.from == forsaken_ && std::holds_alternative<raft::TimeoutNow>(message.body)) {
     forsaken_ = 0;
     if (faults_on_) deafen(message.from);
@@ -269,7 +269,7 @@ void SimCluster::route(raft::Message message) {
     }
     const auto ends =
         std::pair(nodes_[message.from - 1]->incarnation(), nodes_[message.to - 1]->incarnation());
-    world_.after(delay, [this, bytes, ends, from = message.from, to = message.to] {
+    world_.after(delay, [this, bytes, serial, ends, from = message.from, to = message.to] {
       if (cuts_in_flight_ && cut_.contains({from, to})) {
         ++totals_.cut_off;
         return;
@@ -277,6 +277,7 @@ void SimCluster::route(raft::Message message) {
       auto decoded = raft::decode_message(bytes);
       if (!decoded) return fail("a message did not survive its encoding: " + decoded.error().text);
       if (may_hear(*nodes_[to - 1], *nodes_[from - 1], ends, *decoded)) {
+        safety_.delivered(*decoded, serial);
         nodes_[to - 1]->deliver(std::move(*decoded));
       }
     });

@@ -136,13 +136,10 @@ TEST(FollowerRead, PendingRequestsAreLimited) {
 
 // --- the leader's side -------------------------------------------------------------------------
 
-TEST(FollowerRead, IsAnsweredWhenAMajorityConfirmsTheLeader) {
+TEST(FollowerRead, OfThreeVotersIsAnsweredWithoutARound) {
   Host host(options_for(1, kThree), kStart);
   host.become_leader();
   host.hears(3, 1, ReadRequest{.number = 9});
-  const uint64_t round = host.take<Heartbeat>(2).at(0).round;
-  EXPECT_THAT(host.take<ReadReply>(), IsEmpty());
-  host.hears(2, 1, HeartbeatReply{.round = round, .last_index = 1});
   const auto answers = host.take<ReadReply>(3);
   ASSERT_THAT(answers, SizeIs(1));
   EXPECT_EQ(answers[0].number, 9U);
@@ -166,16 +163,41 @@ TEST(FollowerRead, IsNotAnsweredBeforeTheTermsFirstCommit) {
   EXPECT_EQ(host.take<ReadReply>(3).at(0).index, 2U);
 }
 
+// Node 1 leads five voters.
+Host leader_of_five() {
+  Host host(options_for(1, {1, 2, 3, 4, 5}), kStart);
+  host.advance_to_deadline();
+  for (const bool pre : {true, false}) {
+    for (const NodeId id : {2, 3}) host.hears(id, 1, VoteReply{.pre = pre, .granted = true});
+  }
+  for (const NodeId id : {2, 3}) {
+    host.hears(id, 1, AppendReply{.accepted = true, .match = 1});
+    host.hears(id, 1, HeartbeatReply{.round = 1, .last_index = 1});
+  }
+  host.take_sent();
+  return host;
+}
+
+TEST(FollowerRead, OfFiveVotersIsAnsweredWhenAMajorityConfirmsTheLeader) {
+  Host host = leader_of_five();
+  host.hears(3, 1, ReadRequest{.number = 9});
+  const uint64_t round = host.take<Heartbeat>(2).at(0).round;
+  host.hears(3, 1, HeartbeatReply{.round = round, .last_index = 1});
+  EXPECT_THAT(host.take<ReadReply>(), IsEmpty());
+  host.hears(2, 1, HeartbeatReply{.round = round, .last_index = 1});
+  EXPECT_EQ(host.take<ReadReply>(3).at(0).number, 9U);
+}
+
 TEST(FollowerRead, OfAllFollowersAndOurOwnShareARound) {
-  Host host(options_for(1, kThree), kStart);
-  host.become_leader();
+  Host host = leader_of_five();
   host->step({.from = 2, .to = 1, .term = 1, .body = ReadRequest{.number = 3}});
   host->step({.from = 3, .to = 1, .term = 1, .body = ReadRequest{.number = 5}});
   host->step({.from = 3, .to = 1, .term = 1, .body = ReadRequest{.number = 6}});
   const uint64_t own = host.read();
   const auto rounds = host.take<Heartbeat>(2);
   ASSERT_THAT(rounds, SizeIs(1));
-  host.hears(2, 1, HeartbeatReply{.round = rounds[0].round, .last_index = 1});
+  for (const NodeId id : {2, 3})
+    host.hears(id, 1, HeartbeatReply{.round = rounds[0].round, .last_index = 1});
   EXPECT_TRUE(host.granted(own));
   std::vector<std::pair<NodeId, uint64_t>> answered;
   for (const Message& message : host.take_sent()) {
