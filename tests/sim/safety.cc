@@ -474,8 +474,9 @@ void Safety::check_queues(SimNode& node, const Seen& seen) {
     fail_(fmt::format("node {} has {} bytes in its queues", node.id(), queued));
   }
   const raft::Node& core = core_of(node);
-  // Before the entry of a digest check, a leader proposes all its batches at once.
   if (!core.is_leader() || replica.options().digest_interval_us != 0) return;
+  // Before a digest check, an upgrade or a clock reset, a leader proposes all its batches at once.
+  if (replica.executor().is_ready_leader() && !replica.executor().has_applied_barriers()) return;
   const raft::Index settled = std::max(core.commit_index(), seen.led_from);
   if (core.last_index() > settled &&
       core.last_index() - settled >
