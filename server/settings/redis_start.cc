@@ -110,8 +110,9 @@ bool is_redis_style(const Config& config) {
 // Earlier releases confined such a command line to loopback, so its intent is unknown.
 bool would_open_to_network(const Config& config, const RedisSurroundings& surroundings) {
   const GivenSettings& given = config.given;
-  const bool has_password = given.has("requirepass") || given.has("requirepass_file");
-  return given.has_own_syntax() && !expects_remote_clients(given) && !given.has("listen") &&
+  const bool has_password = !config.requirepass.empty() || !config.requirepass_file.empty();
+  const bool has_chosen_interface = !config.unparsed.listen.empty();
+  return given.has_own_syntax() && !expects_remote_clients(given) && !has_chosen_interface &&
          !config.redis.default_listeners.empty() &&
          (surroundings.acl_file_has_nopass || (!config.clients.protected_mode && !has_password));
 }
