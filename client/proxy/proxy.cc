@@ -5,6 +5,7 @@
 #include <csignal>
 
 #include "base/check.h"
+#include "base/plural.h"
 #include "client/proxy/http_probes.h"
 
 namespace raftkv::client::proxy {
@@ -15,6 +16,8 @@ constexpr uint64_t kTickMs = 10;
 // After SIGTERM. Together they stay below the 10 s after which Docker kills a container.
 constexpr uint64_t kDrainMs = 8000;
 constexpr uint64_t kExitMs = 1000;
+// A resumption that takes this long is logged, and closed connections at most this often.
+constexpr uint64_t kReportMs = 1000;
 
 volatile std::sig_atomic_t stop_requested = 0;
 
@@ -71,10 +74,31 @@ class Proxy {
     environment_.read_clock();
     finder_.tick();
     keeper_.tick(finder_.leader(), clients_.awaits_resumption());
+    report_resumption();
     if (stop_requested != 0) return shut_down();
     if (environment_.context.route.term == 0 && !was_ready_ && !finder_.refusal().empty())
       result_ = make_error(ErrorCode::kRefused, finder_.refusal());
     if (why_not_ready().empty() && !std::exchange(was_ready_, true)) environment_.plan.on_ready();
+  }
+
+  void report_resumption() {
+    const ProxyContext& context = environment_.context;
+    if (clients_.awaits_resumption()) {
+      resuming_since_ms_ = resuming_since_ms_.value_or(context.now_ms);
+      if (!context.route.reachable) resuming_since_ms_.reset();
+    } else if (const auto since_ms = std::exchange(resuming_since_ms_, std::nullopt);
+               since_ms && context.now_ms - *since_ms >= kReportMs) {
+      environment_.plan.log(
+          fmt::format("resuming the subscribers took {} ms; a new leader waits at most {} ms",
+                      context.now_ms - *since_ms, resp::sidecar::kGracePeriodMsMax));
+    }
+    if (context.counters.unresumable == reported_unresumable_ || context.now_ms < report_at_ms_)
+      return;
+    environment_.plan.log(fmt::format(
+        "closed {} whose state, such as a subscription, could not be restored on the leader",
+        plural(context.counters.unresumable - reported_unresumable_, "connection")));
+    reported_unresumable_ = context.counters.unresumable;
+    report_at_ms_ = context.now_ms + kReportMs;
   }
 
   void shut_down() {
@@ -105,6 +129,9 @@ class Proxy {
   ClientPool clients_;
   std::optional<HttpProbes> http_;
   bool was_ready_ = false;
+  std::optional<uint64_t> resuming_since_ms_;
+  uint64_t reported_unresumable_ = 0;
+  uint64_t report_at_ms_ = 0;
   uint64_t abort_at_ms_ = 0;  // 0: the proxy is not shutting down
   std::optional<Result<>> result_;
 };

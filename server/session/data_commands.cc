@@ -94,7 +94,7 @@ void DataCommands::answer(Item& item, const Outcome& outcome, const CommandSpec&
   const uint16_t slot =
       context_.replica.gates().is_open(outcome.gate) ? 0 : command_slot(spec, args);
   if (!item.stopped()) return context_.replies.add(item.reply(), outcome, slot);
-  if (context_.sidecar && context_.sidecar->retries_script()) return;
+  if (context_.restarts_script) return;
   context_.replies.add_error(transient_error(spec, item.error()), outcome, slot);
 }
 
@@ -143,7 +143,7 @@ Execution DataCommands::run_script(const View& view, const CommandSpec& spec, Ar
   append_command(script_call_, args, 0);
   script_args_.reset(script_call_);
   script_args_.next_command();
-  return run_scripts(
+  const Execution execution = run_scripts(
       view,
       [this, &spec](Item& item) {
         resp::ReplyWriter reply(item.reply(), context_.client.protocol);
@@ -162,6 +162,9 @@ Execution DataCommands::run_script(const View& view, const CommandSpec& spec, Ar
         std::string().swap(script_call_);
         script_args_ = PayloadReader("");
       });
+  if (execution == Execution::kWait || !std::exchange(context_.restarts_script, false))
+    return execution;
+  return context_.wait.begin(WaitReason::kSubscribers);
 }
 
 Execution DataCommands::run_scripts(const View& view, std::function<void(Item&)> run_item,

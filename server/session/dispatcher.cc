@@ -26,8 +26,13 @@ bool needs_latest_users(const CommandSpec& spec) {
   return spec.audited || copies_files || is_publish(spec);
 }
 
+// Unlike SCRIPT LOAD, which only compiles one.
+bool is_script(const CommandSpec& spec) {
+  return spec.runs_script() && !spec.is_write();
+}
+
 bool may_publish(const CommandSpec& spec) {
-  return is_publish(spec) || (spec.runs_script() && !spec.is_write());
+  return is_publish(spec) || is_script(spec);
 }
 
 }  // namespace
@@ -108,6 +113,7 @@ Execution Dispatcher::continue_command(Args args) {
   if (waiting_command != nullptr && handlers_.run(*waiting_command, args) == Execution::kWait)
     return Execution::kWait;
   data_commands_.end_deferred();
+  if (std::exchange(context_.restarts_script, false)) return execute(args);
   return must_disconnect() ? context_.close_unanswered() : Execution::kDone;
 }
 
@@ -130,25 +136,45 @@ bool Dispatcher::must_disconnect() const {
 // Delays a command that could reveal the absence of a subscriber that may still resume. Returns
 // nothing if it may run.
 std::optional<Execution> Dispatcher::await_subscribers(const CommandSpec& spec, Args args) {
+  context_.requester.may_count_subscribers = nullptr;
   const bool is_exec = (spec.flags & kEndsMulti) != 0;
   if (context_.multi.active() && !is_exec) return std::nullopt;
+  if (spec.runs_script() && start_script_tentatively()) return std::nullopt;
   const auto runs = [&](bool (*matches)(const CommandSpec&)) {
     return is_exec ? context_.multi.any(matches) : matches(spec);
   };
   const bool inspects = runs(inspects_subscriptions);
-  if (!inspects && !(context_.sidecar && context_.sidecar->logs_messages() && runs(may_publish)))
-    return std::nullopt;
+  const bool counts =
+      (context_.sidecar && context_.sidecar->logs_messages() && runs(may_publish)) ||
+      (context_.scripts_count_subscribers && runs(is_script));
+  if (!inspects && !counts) return std::nullopt;
   // A leader whose commits have stalled cannot confirm that it still has the subscribers.
   if (inspects && context_.sidecar && !context_.replica.executor().is_ready_leader())
     return context_.wait.begin(WaitReason::kWritable);
   SidecarLinks& links = context_.replica.sidecar_links();
   links.log_cutoffs();
-  if (!links.hides_counts() || (!inspects && context_.sidecar->may_retry_script()))
-    return std::nullopt;
+  if (!links.hides_counts()) return std::nullopt;
   if (!links.lacks_disk_space()) return context_.wait.begin(WaitReason::kSubscribers);
   // Read-only scripts must keep working on a full disk.
   if (!inspects) return std::nullopt;
   return reject({.error = std::string(kDiskFullError), .spec = &spec}, args);
+}
+
+// Few scripts count subscribers, so a script need not wait for the counts before it starts. If it
+// asks for one too early, it is rolled back and restarted. False if that is not possible.
+bool Dispatcher::start_script_tentatively() {
+  // CLIENT CACHING and CLIENT REPLY SKIP would apply only to the first attempt.
+  if (context_.scripts_count_subscribers || context_.client.caching_requested ||
+      context_.client.reply_mode == ReplyMode::kSkipNext)
+    return false;
+  context_.replica.sidecar_links().log_cutoffs();
+  context_.requester.may_count_subscribers = [this] {
+    const SidecarLinks& links = context_.replica.sidecar_links();
+    if (!links.hides_counts() || links.lacks_disk_space()) return true;
+    context_.restarts_script = context_.scripts_count_subscribers = true;
+    return false;
+  };
+  return true;
 }
 
 // What CLIENT PAUSE makes the command wait for.

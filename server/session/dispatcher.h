@@ -38,6 +38,7 @@ class Dispatcher {
   [[gnu::always_inline]] inline std::optional<Execution> intercept(const Verdict& verdict,
                                                                    Args args);
   std::optional<Execution> await_subscribers(const CommandSpec& spec, Args args);
+  bool start_script_tentatively();
   WaitReason pause_for(const CommandSpec& spec, Args args) const;
   std::optional<Execution> rewrite_config_set(const CommandSpec& spec, Args args);
   Execution set_shared(const CommandSpec& spec, Args args, Args setting);

@@ -84,10 +84,14 @@ struct SessionContext {
   // Set by RAFT.PROXY ATTACH. Never shared, but a unique_ptr would need the complete type.
   std::shared_ptr<SidecarLink> sidecar;
 
+  // One of its scripts was restarted, so later ones wait for subscriber counts before they start.
+  bool scripts_count_subscribers = false;
+
   // Flags of the current command.
   bool tracked = false;            // the client may cache what it reads
   bool login_waits = false;        // its password is wrong, unless the leader has newer users
   bool shown_to_monitors = false;  // it has been shown to MONITOR clients
+  bool restarts_script = false;    // it was rolled back, because it needs subscriber counts
 };
 
 }  // namespace raftkv::server

@@ -139,10 +139,7 @@ Execution SidecarLink::end_request(Execution execution) {
     context_.replies.add_text("");
   }
   executing_ = false;
-  if (execution != Execution::kDone) return execution;
-  --announced_;
-  may_retry_script_ = false;
-  if (std::exchange(retries_script_, false)) request_resend();
+  if (execution == Execution::kDone) --announced_;
   return execution;
 }
 
@@ -232,29 +229,14 @@ std::optional<Execution> SidecarLink::intercept(const Verdict& verdict, Args arg
   const bool is_exec = (spec.flags & kEndsMulti) != 0;
   if (is_exec && logs_messages() && context_.multi.any(is_publish))
     context_.multi.add_needs(kNeedsData | kNeedsLoaded | kNeedsDisk);
-  // CLIENT CACHING and CLIENT REPLY SKIP would apply only to the first attempt.
-  may_retry_script_ = spec.runs_script() && logs_messages() && !scripts_count_subscribers_ &&
-                      !context_.client.caching_requested &&
-                      context_.client.reply_mode != ReplyMode::kSkipNext;
   const Needs needs = is_exec ? context_.multi.needs() : verdict.needs;
   const bool writes = (needs & kNeedsDisk) != 0 || (is_publish(spec) && logs_messages());
   if (!writes || acknowledged_ + window_.size() == next_) return std::nullopt;
   // The write cannot simply wait, because the acknowledgement would arrive behind it.
-  request_resend();
-  return Execution::kDone;
-}
-
-void SidecarLink::request_resend() {
   mode_ = Mode::kIgnoring;
   context_.wait.end();
   context_.replies.add_frames(sidecar::encode_frame(FrameKind::kResend));
-}
-
-bool SidecarLink::may_count_subscribers() {
-  const SidecarLinks& links = context_.replica.sidecar_links();
-  if (!may_retry_script_ || !links.hides_counts() || links.lacks_disk_space()) return true;
-  retries_script_ = scripts_count_subscribers_ = true;
-  return false;
+  return Execution::kDone;
 }
 
 void SidecarLink::on_blocked(BlockedCommand& command, Gate gate) {

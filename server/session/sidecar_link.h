@@ -36,11 +36,6 @@ class SidecarLink final : private ReplyFramer, private ReceiptWriter, private At
   void on_protocol_error(std::string_view error);
 
   bool logs_messages() const override;
-  // True if the current command is a script that may start while subscriber counts are hidden. If
-  // it then publishes or counts, it is rolled back, and the proxy resends it.
-  bool may_retry_script() const { return may_retry_script_; }
-  // True if that has happened, so the command must not be answered.
-  bool retries_script() const { return retries_script_; }
   LinkCheckpoints& checkpoints() { return checkpoints_; }
   size_t memory() const;
 
@@ -55,13 +50,11 @@ class SidecarLink final : private ReplyFramer, private ReceiptWriter, private At
   void refresh_checkpoint() override { checkpoints_.refresh(); }
   Execution restore(Args directive);
   bool follow_directive(Args args);
-  void request_resend();
   void start(uint64_t number, uint64_t status, uint64_t blocked_ms, uint64_t features);
   void acknowledge(uint64_t number);
   std::optional<std::string> frame_reply(const resp::ReplyBuffer& reply, bool silent,
                                          Gate gate) override;
   void check_replayed(std::string_view reply);
-  bool may_count_subscribers() override;
   void write_receipt(Item& item) override;
   std::string reply_for_receipt(Item& item) const;
   bool stays_in_multi() const;
@@ -82,9 +75,6 @@ class SidecarLink final : private ReplyFramer, private ReceiptWriter, private At
   uint64_t announced_ = 0;  // requests that come before the next directive
   bool executing_ = false;  // between begin_request() and end_request()
   uint64_t blocked_ms_ = 0;
-  bool may_retry_script_ = false;
-  bool retries_script_ = false;
-  bool scripts_count_subscribers_ = false;  // one was retried, so later ones wait before they start
 
   uint64_t next_ = 0;          // the number of the request whose reply comes next
   uint64_t acknowledged_ = 0;  // the proxy has the replies below this

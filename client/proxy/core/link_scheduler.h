@@ -6,7 +6,8 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
-#include <set>
+#include <list>
+#include <unordered_map>
 #include <vector>
 
 namespace raftkv::client::proxy {
@@ -26,6 +27,10 @@ class LinkScheduler {
   // For each priority. Bounds the queue at the leader, if the leader is the slower side.
   static constexpr size_t kConnectingMax = 64;
 
+  LinkScheduler() = default;
+  LinkScheduler(const LinkScheduler&) = delete;
+  LinkScheduler& operator=(const LinkScheduler&) = delete;
+
   // Queues the connection, or changes its priority.
   void enqueue(uint64_t connection, LinkPriority priority);
   // Call this when the connection's link is established, or no longer needed.
@@ -39,11 +44,16 @@ class LinkScheduler {
   struct Queue {
     bool may_connect() const { return !waiting.empty() && connecting.size() < kConnectingMax; }
 
-    std::set<uint64_t> waiting;
-    std::set<uint64_t> connecting;
+    std::list<uint64_t> waiting;  // in the order of arrival
+    std::list<uint64_t> connecting;
+  };
+  struct Place {
+    std::list<uint64_t>* list;
+    std::list<uint64_t>::iterator position;
   };
 
   std::array<Queue, static_cast<size_t>(LinkPriority::kOther) + 1> queues_;
+  std::unordered_map<uint64_t, Place> places_;  // by connection
 };
 
 }  // namespace raftkv::client::proxy

@@ -23,6 +23,8 @@ constexpr uint64_t kRetryDelayMinMs = 10;
 constexpr uint64_t kRetryDelayMaxMs = 1000;
 // How long a pop may be delayed, as by CLIENT PAUSE, after its client has stopped sending.
 constexpr uint64_t kOrphanedPopMs = 500;
+// The queue for links counts as moving for this long after a link has attached.
+constexpr uint64_t kQueueProgressMs = 1000;
 // A longer gap between two calls means that the proxy itself was suspended.
 constexpr uint64_t kClockStepMaxMs = 1000;
 
@@ -46,6 +48,10 @@ std::string_view command_name(std::string_view multibulk_request) {
 bool is_blocking_pop(std::string_view request) {
   return is_one_of(command_name(request), {"blpop", "brpop", "blmpop", "blmove", "brpoplpush",
                                            "bzpopmin", "bzpopmax", "bzmpop", "xreadgroup"});
+}
+
+bool is_ping(std::string_view request) {
+  return same_word(command_name(request), "ping");
 }
 
 // Libraries differ in what they assume after such a command has failed. The last two names begin
@@ -104,7 +110,9 @@ bool ProxiedConnection::wants_link() const {
 }
 
 LinkPriority ProxiedConnection::link_priority() const {
-  if (first_number_ == 0 || (!requests_.empty() && !blocked_since_ms_))
+  // Some libraries check each subscription every few seconds, which must not make them all urgent.
+  const bool checks_health = resumable_.subscribes() && std::ranges::all_of(requests_, is_ping);
+  if (first_number_ == 0 || (!requests_.empty() && !blocked_since_ms_ && !checks_health))
     return LinkPriority::kRequest;
   return resumable_.subscribes() ? LinkPriority::kSubscriber : LinkPriority::kOther;
 }
@@ -242,6 +250,7 @@ void ProxiedConnection::on_blocked(std::string_view replacement) {
 }
 
 void ProxiedConnection::on_attached() {
+  context_.attached_at_ms = context_.now_ms;
   context_.counters.resent += std::exchange(in_doubt_, 0);
   if (is_pinned()) return finish_unresumable();
   link_ = Link::kServing;
@@ -324,7 +333,9 @@ void ProxiedConnection::check_timeout() {
                      ((!client_eof_ && !resumable_.is_suspended()) || is_backlogged());
   if (works ? requests_.empty() || blocked_since_ms_ : requests_.empty() && !listens)
     stalled_ms_ = 0;
-  if (finished_ || works || (requests_.empty() && !listens)) return;
+  // An idle connection that is queued behind other links is not waiting for a leader.
+  const bool queued = wants_link() && context_.now_ms - context_.attached_at_ms < kQueueProgressMs;
+  if (finished_ || works || (requests_.empty() && (!listens || queued))) return;
   last_stalled_at_ms_ = context_.now_ms;
   if (stalled_ms_ < context_.outcome_timeout_ms) return;
   resumable_.forget_checkpoint();

@@ -49,6 +49,7 @@ struct ProxyContext {
   resp::ParserLimits limits{};
   uint64_t now_ms = 0;           // monotonic
   uint64_t link_lost_at_ms = 0;  // a hint that the leader may have changed
+  uint64_t attached_at_ms = 0;   // when a link last attached
   bool attach_failed = false;    // a hint that the leader may refuse new links
   bool memory_is_short = false;  // connections should buffer as little as they can
   Route route{};

@@ -334,9 +334,10 @@ size_t Item::publish(Publication publication) {
   const size_t limit = consensus_.options().command_bytes_max;
   published_bytes_ += publication.channel.size() + publication.message.size();
   if (published_bytes_ > limit) stop(entry_too_large_error(limit));
-  before_counting_subscribers();
+  const bool from_link = requester_->receipts != nullptr && requester_->receipts->logs_messages();
+  if (from_link) before_counting_subscribers();
   const size_t receivers = pub_sub_.subscriptions().subscribers_of(publication);
-  if (may_write_ && requester_->receipts != nullptr && requester_->receipts->logs_messages()) {
+  if (may_write_ && from_link) {
     log_message(std::move(publication));
   } else {
     observers_.defer([this, kept = std::move(publication)]() mutable {
@@ -366,7 +367,7 @@ void Item::log_cutoff(const SubscriberCutoff& cutoff) {
 }
 
 void Item::before_counting_subscribers() {
-  if (requester_->receipts != nullptr && !requester_->receipts->may_count_subscribers())
+  if (requester_->may_count_subscribers && !requester_->may_count_subscribers())
     stop("TRYAGAIN subscribers are still being resumed");
 }
 

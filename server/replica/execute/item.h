@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <span>
 #include <string>
@@ -43,8 +44,6 @@ class ReceiptWriter {
   virtual void write_receipt(Item& item) = 0;
   // True if the client's published messages go through the log instead of the bus.
   virtual bool logs_messages() const = 0;
-  // Called before the item reveals a subscriber count. False: the item must stop and run again.
-  virtual bool may_count_subscribers() = 0;
 
  protected:
   ~ReceiptWriter() = default;
@@ -62,6 +61,8 @@ struct Requester {
   // too many messages are queued for other nodes.
   bool scripts_publish = false;
   ReceiptWriter* receipts = nullptr;  // set for a client of a sidecar proxy
+  // If set, called before an item reveals a subscriber count. False: the item must stop.
+  std::function<bool()> may_count_subscribers{};
 };
 
 // Which data a command, transaction or script sees.

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <utility>
 
 #include "resp/sidecar_protocol.h"
 
@@ -10,6 +11,8 @@ namespace raftkv::server {
 namespace {
 
 constexpr uint64_t kResumptionGraceUsMin = 1'000'000;
+// Turns are at most this far apart during the grace period, so a longer gap means a busy thread.
+constexpr uint64_t kGraceTickUs = 50'000;
 constexpr uint64_t kCheckpointRefreshUs = 1'000'000;
 constexpr size_t kRefreshesPerTurn = 64;  // each one costs a system call
 // While nothing can be logged, more cutoffs than this are merged into one.
@@ -21,6 +24,7 @@ constexpr LinkId kEverySubscriber{0, 1};
 void SidecarLinks::attach(LinkId id, AttachedLink& link) {
   fence(id);
   links_[id] = &link;
+  proxy_progressed(id.first);
 }
 
 void SidecarLinks::detach(LinkId id, const AttachedLink& link) {
@@ -72,20 +76,38 @@ bool SidecarLinks::in_grace_period() const {
 
 void SidecarLinks::begin_grace_period() {
   if (ready_since_us_) return;
-  ready_since_us_ = consensus_.monotonic_us();
+  ready_since_us_ = discounted_us_ = consensus_.monotonic_us();
   grace_until_us_ = 0;
   awaited_proxies_.clear();
   for (const auto& [key, session] : state_.once().proxies())
     grace_until_us_ = awaited_proxies_[key] = *ready_since_us_ + grace_us();
 }
 
-void SidecarLinks::proxy_progressed(uint64_t key) {
-  const auto proxy = awaited_proxies_.find(key);
-  if (!in_grace_period() || proxy == awaited_proxies_.end()) return;
+void SidecarLinks::extend_grace_period(raft::MonotonicUs& proxy_until_us,
+                                       raft::MonotonicUs until_us) {
   const raft::MonotonicUs limit_us = *ready_since_us_ + resp::sidecar::kGracePeriodMsMax * 1000;
-  proxy->second =
-      std::max(proxy->second, std::min(consensus_.monotonic_us() + grace_us(), limit_us));
-  grace_until_us_ = std::max(grace_until_us_, proxy->second);
+  proxy_until_us = std::max(proxy_until_us, std::min(until_us, limit_us));
+  grace_until_us_ = std::max(grace_until_us_, proxy_until_us);
+}
+
+// A proxy is not silent while this node keeps its links waiting, as during a long command or
+// script.
+void SidecarLinks::discount_own_delay() {
+  const raft::MonotonicUs before_us = std::exchange(discounted_us_, consensus_.monotonic_us());
+  if (!ready_since_us_ || before_us >= grace_until_us_) return;
+  const uint64_t step_us = discounted_us_ - before_us;
+  const bool was_writable = std::exchange(was_writable_, executor_.may_write());
+  const uint64_t delay_us = step_us - (was_writable ? std::min(step_us, 2 * kGraceTickUs) : 0);
+  for (auto& [key, until_us] : awaited_proxies_) {
+    if (until_us > before_us) extend_grace_period(until_us, until_us + delay_us);
+  }
+}
+
+void SidecarLinks::proxy_progressed(uint64_t key) {
+  discount_own_delay();
+  const auto proxy = awaited_proxies_.find(key);
+  if (in_grace_period() && proxy != awaited_proxies_.end())
+    extend_grace_period(proxy->second, consensus_.monotonic_us() + grace_us());
 }
 
 void SidecarLinks::proxy_arrived(uint64_t key) {
@@ -97,7 +119,8 @@ void SidecarLinks::proxy_arrived(uint64_t key) {
 }
 
 raft::MonotonicUs SidecarLinks::next_deadline() const {
-  return in_grace_period() ? grace_until_us_ : UINT64_MAX;
+  return in_grace_period() ? std::min(grace_until_us_, consensus_.monotonic_us() + kGraceTickUs)
+                           : UINT64_MAX;
 }
 
 // --- cutoffs -------------------------------------------------------------------------------------
@@ -122,6 +145,7 @@ void SidecarLinks::log_cutoffs() {
   if (!executor_.is_ready_leader()) return ready_since_us_.reset();
   if (!history_.active()) return cutoffs_.clear();
   begin_grace_period();
+  discount_own_delay();
   if (in_grace_period() || !has_unlogged_cutoffs() || !executor_.may_write() || lacks_disk_space())
     return;
   executor_.execute_without_client([this](Item& item) {

@@ -49,7 +49,8 @@ class SidecarLinks final : private GatedOutput {
   // The connection's subscriptions have stopped or started to count on this leader.
   void subscriber_left(LinkId id) { cutoffs_[id] = 0; }
   void subscriber_arrived(LinkId id) { cutoffs_.erase(id); }
-  // The proxy has presented a subscriber. Extends its grace period, because more may follow.
+  // The proxy has presented a link or a subscriber. Extends its grace period, because more may
+  // follow.
   void proxy_progressed(uint64_t key);
   // The proxy has no more subscribers to resume. Requires Executor::is_ready_leader().
   void proxy_arrived(uint64_t key);
@@ -75,6 +76,8 @@ class SidecarLinks final : private GatedOutput {
   std::optional<Gate> release() override;
   void roll_back() override;
   void begin_grace_period();
+  void discount_own_delay();
+  void extend_grace_period(raft::MonotonicUs& proxy_until_us, raft::MonotonicUs until_us);
   bool in_grace_period() const;
   bool has_unlogged_cutoffs() const;
   uint64_t grace_us() const;
@@ -93,6 +96,8 @@ class SidecarLinks final : private GatedOutput {
   std::map<uint64_t, raft::MonotonicUs> awaited_proxies_;
   std::optional<raft::MonotonicUs> ready_since_us_;  // in this term
   raft::MonotonicUs grace_until_us_ = 0;             // the latest of awaited_proxies_
+  raft::MonotonicUs discounted_us_ = 0;              // when discount_own_delay() last ran
+  bool was_writable_ = true;                         // at that time
   bool stopped_ = false;
   Sweep<LinkId> refresh_;
   raft::MonotonicUs refresh_at_us_ = 0;

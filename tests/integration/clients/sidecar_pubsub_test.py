@@ -44,6 +44,7 @@ class Resumption(unittest.TestCase):
         self.assertEqual(publisher.pipeline([("PUBSUB", "NUMSUB", "c"), ("PUBLISH", "c", "last")]), [[b"c", 1], 1])
         self.assertEqual(subscriber.read()[2], b"last")
         self.assertTrue(opted_out.closed_within(patience(10)))
+        until(lambda: "whose state, such as a subscription, could not be restored" in unlogged.output(), 10, "the proxy logs the disconnect")
         self.assertEqual(watcher.pipeline([("MULTI",), ("INCR", "k"), ("EXEC",)])[-1], [1])
 
     def connect_to_starting_proxy(self, cluster, write_pause_ms, *flags):

@@ -34,6 +34,11 @@ TEST_F(LinkScheduling, ASubscriberThatSendsARequestOvertakesTheOthers) {
   EXPECT_THAT(scheduler.take_turn(false), SizeIs(LinkScheduler::kLinksPerTurn));
 }
 
+TEST_F(LinkScheduling, AnOlderConnectionDoesNotOvertakeOneThatIsWaiting) {
+  for (const uint64_t id : {9, 1, 9, 5}) scheduler.enqueue(id, LinkPriority::kRequest);
+  EXPECT_THAT(scheduler.take_turn(false), ElementsAre(9, 1, 5));
+}
+
 TEST_F(LinkScheduling, SlowHandshakesHoldUpOnlyTheirOwnPriority) {
   enqueue(0, 1000, LinkPriority::kSubscriber);
   size_t opened = 0;

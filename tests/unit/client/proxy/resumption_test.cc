@@ -111,6 +111,7 @@ TEST_F(Resumption, CountsWaitForTheSubscribers) {
   call("SUBSCRIBE c");
   for (const char* count :
        {"PUBSUB NUMSUB c", "PUBLISH c 1", "MULTI\nPUBSUB NUMSUB c\nEXEC",
+        "EVAL_RO \"return redis.call('PUBSUB','NUMSUB','c')\" 0",
         "MULTI\nEVAL_RO \"return redis.call('PUBSUB','NUMSUB','c')\" 0\nEXEC"}) {
     fail_over();
     old_links.clear();
@@ -406,11 +407,83 @@ TEST_F(GracePeriod, ADeadProxyIsNotAwaitedBecauseAnotherMakesProgress) {
   EXPECT_FALSE(hides_counts());
 }
 
+TEST_F(GracePeriod, LastsWhileTheProxyAttachesOtherLinks) {
+  call("SUBSCRIBE c");
+  fail_over();
+  for (int i = 0; i < 6; ++i) {
+    publish("GET k");
+    pass_ms(500);
+  }
+  EXPECT_FALSE(is_disconnected());
+}
+
+TEST_F(GracePeriod, DoesNotRunOutWhileAScriptKeepsLinksWaiting) {
+  call("WATCH k\nSUBSCRIBE c");
+  fail_over();
+  const auto direct = open_server_session();
+  direct->receive("EVAL \"redis.call('INCR','n') for i=1,2e8 do end\" 0\n");
+  for (int turn = 0; turn < 60; ++turn) {
+    node.pass_ms(50);
+    node.turn();
+    node.deliver_answers();
+  }
+  ASSERT_TRUE(node.replica().executor().scripts().paused());
+  node.settle();
+  EXPECT_FALSE(is_disconnected());
+}
+
+TEST_F(GracePeriod, DoesNotRunOutWhileTheMainThreadIsBusy) {
+  call("SUBSCRIBE c");
+  fail_over();
+  for (int turn = 0; turn < 5; ++turn) {
+    node.pass_ms(300);
+    node.settle();
+  }
+  EXPECT_FALSE(is_disconnected());
+}
+
+TEST_F(Resumption, AHealthCheckDoesNotMakeASubscriberUrgent) {
+  call("HELLO 3\nSUBSCRIBE c");
+  fail_over();
+  const auto priority_with = [this](std::string_view command) {
+    connection->from_client.append(command);
+    connection->advance();
+    return connection->link_priority();
+  };
+  EXPECT_EQ(priority_with("PING\n"), client::proxy::LinkPriority::kSubscriber);
+  EXPECT_EQ(priority_with("GET k\n"), client::proxy::LinkPriority::kRequest);
+}
+
 TEST_F(GracePeriod, OnlyScriptsThatPublishOrCountWait) {
   call("SUBSCRIBE c");
   fail_over();
   EXPECT_THAT(publish("EVAL \"return redis.call('INCR','n')\" 0"), EndsWith(":1\r\n"));
   EXPECT_TRUE(hides_counts());
+}
+
+TEST_F(GracePeriod, AScriptWithoutAProxyWaitsOnlyToCount) {
+  call("SUBSCRIBE c");
+  fail_over();
+  old_links.clear();
+  EXPECT_EQ(direct_replies("EVAL \"return redis.call('PUBLISH','other','x')\" 0"), ":0\r\n");
+  const auto direct = open_server_session();
+  direct->receive("EVAL \"return redis.call('PUBSUB','NUMSUB','c')[2]\" 0\n");
+  node.settle();
+  EXPECT_EQ(direct->take_output(), "");
+  call();
+  direct->receive();
+  node.settle();
+  EXPECT_EQ(direct->take_output(), ":1\r\n");
+}
+
+TEST_F(Resumption, ASubscriberDoesNotTimeOutWhileOtherLinksAreAttaching) {
+  call("SUBSCRIBE c");
+  fail_over();
+  for (uint64_t ms = 0; ms < 2 * kTimeoutMs; ms += 100) {
+    context.attached_at_ms = context.now_ms += 100;
+    connection->advance();
+  }
+  EXPECT_FALSE(is_disconnected());
 }
 
 TEST_F(GracePeriod, AScriptThatTurnsOutToPublishRunsOnceAfterwards) {
