@@ -3,7 +3,7 @@
 namespace raftkv::data {
 
 [[gnu::weak]] uint32_t newest_cluster_version() {
-  return 4;
+  return 5;
 }
 
 }  // namespace raftkv::data

@@ -41,6 +41,7 @@ NEW_WRITES = {
     2: accepts("RAFT.CHANGES", "SET", "changes:{upgrade}", "PREFIX", "{upgrade}", "MAXBYTES", "4kb"),
     3: accepts("INCREX", "upgrade", "NX"),
     4: logs_messages,
+    5: None,
 }
 NEXT_WRITE = accepts("NEXT.INCR", "upgrade")
 # Each of these takes a quarter of the run. The last quarter has the new version.
@@ -54,7 +55,7 @@ class Upgrade:
         old_version = int(next(iter(arenas())).cluster.wait_leader(30).raft()["raft_cluster_version"])
         writes = (NEW_WRITES.get(version, NEXT_WRITE) for version in range(newest_cluster_version(), old_version, -1))
         # Shards serve no sidecar proxy, so version 4 has no new write for them.
-        self.new_write = next((write for write in writes if not (sharded and write is logs_messages)), None)
+        self.new_write = next((write for write in writes if write and not (sharded and write is logs_messages)), None)
         self.phase = 0
 
     def advance(self, part):

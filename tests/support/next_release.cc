@@ -8,7 +8,7 @@
 namespace raftkv {
 namespace {
 
-constexpr uint32_t kNextVersion = 5;
+constexpr uint32_t kNextVersion = 6;
 
 const server::CommandSpec& spec_of(std::string_view name) {
   return *std::ranges::find(server::string_commands(), name, &server::CommandSpec::name);
