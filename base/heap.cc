@@ -21,6 +21,7 @@ namespace raftkv::heap {
 namespace {
 
 constinit std::atomic<size_t> limit_bytes = SIZE_MAX;
+constinit std::atomic<size_t> active_bytes_max = SIZE_MAX;
 
 size_t statistic(const char* name) {
   size_t figure = 0;
@@ -60,8 +61,9 @@ void purge() {
   if (mallctl != nullptr) mallctl("arena.4096.purge", nullptr, nullptr, nullptr, 0);
 }
 
-void set_limit(size_t bytes) {
+void set_limit(size_t bytes, size_t active_max) {
   limit_bytes = bytes;
+  active_bytes_max = active_max;
 }
 
 // The rest of the limit is for code, stacks, sockets and the files that are being written.
@@ -71,7 +73,7 @@ void purge_near_limit(const Usage& usage) {
 }
 
 bool is_nearly_exhausted(const Usage& usage) {
-  return usage.active > limit_bytes.load(std::memory_order_relaxed) / 6 * 5;
+  return usage.active > active_bytes_max.load(std::memory_order_relaxed);
 }
 
 bool is_in_sparse_slab(const void* memory) {

@@ -26,10 +26,10 @@ Usage usage();
 void purge();
 // Freed pages are kept for a while, because a new page costs more than a used one. But the kernel
 // counts them, so purge_near_limit() returns them at once when the heap approaches `bytes`, the
-// memory that the process may use.
-void set_limit(size_t bytes);
+// memory that the process may use. `active_max` is for is_nearly_exhausted().
+void set_limit(size_t bytes, size_t active_max);
 void purge_near_limit(const Usage& usage);
-// True if the pages in use come close to that limit. In a control group no allocation fails: the
+// True if the pages in use exceed `active_max`. In a control group no allocation fails: the
 // kernel kills the process instead.
 bool is_nearly_exhausted(const Usage& usage);
 

@@ -36,13 +36,28 @@ void put_body(const VoteReply& body, std::string& out) {
   put_flags(out, body.pre, body.granted);
 }
 
-void put_body(const Append& body, std::string& out) {
+void put_entry_head(const Entry& entry, std::string& out) {
+  put_varint(out, entry.term);
+  put_varint(out, entry.index);
+  put_varint(out, entry.time_us);
+  put_byte(out, static_cast<uint8_t>(entry.kind));
+  put_varint(out, entry.payload_size());
+}
+
+void put_body(const Append& body, std::string& out, std::vector<SharedPayload>* shared = nullptr) {
   put_byte(out, static_cast<uint8_t>(Kind::kAppend));
   put_varint(out, body.prev_index);
   put_varint(out, body.prev_term);
   put_varint(out, body.commit);
   put_varint(out, body.entries.size());
-  for (const Entry& entry : body.entries) encode_entry(entry, out);
+  for (const Entry& entry : body.entries) {
+    if (shared == nullptr || entry.payload_size() < kSharedPayloadBytesMin) {
+      encode_entry(entry, out);
+    } else {
+      put_entry_head(entry, out);
+      shared->push_back({out.size(), entry.payload});
+    }
+  }
 }
 
 void put_body(const AppendReply& body, std::string& out) {
@@ -210,11 +225,13 @@ void parse_message_body(Kind kind, WireReader& in, Message& message) {
 
 }  // namespace
 
-void encode_message(const Message& message, std::string& out) {
+void encode_message(const Message& message, std::string& out, std::vector<SharedPayload>* shared) {
   put_varint(out, message.from);
   put_varint(out, message.to);
   put_varint(out, message.term);
   put_varint(out, message.time_us);
+  if (const auto* append = std::get_if<Append>(&message.body))
+    return put_body(*append, out, shared);
   std::visit([&](const auto& body) { put_body(body, out); }, message.body);
 }
 
@@ -235,11 +252,7 @@ Result<Message> decode_message(std::string_view bytes) {
 }
 
 void encode_entry(const Entry& entry, std::string& out) {
-  put_varint(out, entry.term);
-  put_varint(out, entry.index);
-  put_varint(out, entry.time_us);
-  put_byte(out, static_cast<uint8_t>(entry.kind));
-  put_varint(out, entry.payload_size());
+  put_entry_head(entry, out);
   if (entry.payload) out.append(*entry.payload);
 }
 

@@ -30,14 +30,24 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/error.h"
 #include "raft/types.h"
 
 namespace raftkv::raft {
 
-// Appends the encoding of `message` to `out`.
-void encode_message(const Message& message, std::string& out);
+// A payload that an encoding refers to instead of containing it.
+struct SharedPayload {
+  size_t offset = 0;  // the payload belongs before this byte of the encoding's string
+  Payload payload;
+};
+inline constexpr size_t kSharedPayloadBytesMin = size_t{16} << 10;
+
+// Appends the encoding of `message` to `out`. If `shared` is given, payloads of at least
+// kSharedPayloadBytesMin are appended to it instead of being copied.
+void encode_message(const Message& message, std::string& out,
+                    std::vector<SharedPayload>* shared = nullptr);
 
 // Decodes exactly one message. The error is a text that says what is wrong with `bytes`.
 Result<Message> decode_message(std::string_view bytes);

@@ -11,6 +11,7 @@
 #include "base/printable_key.h"
 #include "server/command/info/info.h"
 #include "server/health/rules.h"
+#include "server/replica/memory/memory_plan.h"
 
 namespace raftkv::server {
 
@@ -437,6 +438,39 @@ void compare_memory_limits(const ClusterStatus& cluster, std::vector<Finding>& a
                  "Set the same maxmemory on all nodes, including learners."});
 }
 
+// The lowest maxmemory applies, so only that must fit the memory of each member.
+void diagnose_unsafe_maxmemory(const MemberStatuses& members, std::vector<Finding>& all) {
+  uint64_t lowest = UINT64_MAX;
+  for (const MemberStatus* member : members) {
+    if (const uint64_t limit = member->report->memory_max_bytes; limit != 0)
+      lowest = std::min(lowest, limit);
+  }
+  if (lowest == UINT64_MAX) return;
+  std::map<std::string, std::vector<uint64_t>> by_warning;
+  for (const MemberStatus* member : members) {
+    const std::string warning = maxmemory_warning(member->report->usable_bytes, lowest);
+    if (!warning.empty()) by_warning[warning].push_back(member->id);
+  }
+  for (const auto& [warning, ids] : by_warning) {
+    all.push_back({Severity::kWarning, Rule::kProcessMemory, ids.size() == 1 ? ids[0] : 0,
+                   fmt::format("On {}, {}.", node_names(ids), warning),
+                   "Lower maxmemory or add memory, or the kernel may kill the node."});
+  }
+}
+
+void diagnose_size_refusals(const MemberStatuses& members, std::vector<Finding>& all) {
+  for (const MemberStatus* member : members) {
+    if (!member->report->refused_for_size) continue;
+    all.push_back({Severity::kWarning, Rule::kMemory, member->id,
+                   fmt::format("In the last ten minutes, {} refused a command because it was too "
+                               "large. If the command was to clear a cache, the old values are "
+                               "still being served.",
+                               node_name(member->id)),
+                   "The node's log names the client and the limit. Split the command, or follow "
+                   "the advice in the log."});
+  }
+}
+
 // Warns if the dataset is near maxmemory. The smallest value of all members applies, because each
 // must store what the leader accepts.
 void diagnose_memory(const ClusterStatus& cluster, const MemberStatuses& members,
@@ -521,6 +555,8 @@ void compare_members(const ClusterStatus& cluster, std::vector<Finding>& all) {
       std::ranges::find(all, Rule::kMemory, &Finding::rule) == all.end()) {
     compare_memory_limits(cluster, all);
   }
+  diagnose_unsafe_maxmemory(members, all);
+  diagnose_size_refusals(members, all);
   diagnose_access(members, all);
   diagnose_open_files(members, all);
   compare_clocks(members, all);

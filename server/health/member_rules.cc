@@ -229,6 +229,11 @@ void diagnose_process(const std::string& who, const NodeReport& report, uint64_t
                      plural(report.clients, "client connection"), clients_max(report)),
          "Look for clients that leak connections (CLIENT LIST), or increase maxclients."});
   }
+  if (report.rejects_clients) {
+    all.push_back({Severity::kNote, Rule::kClients, id,
+                   fmt::format("In the last minute, {} rejected client connections.", who),
+                   "Check maxclients, the open-file limit and protected mode on that node."});
+  }
   if (report.drops_clients) {
     all.push_back({Severity::kNote, Rule::kClients, id,
                    fmt::format("In the last minute, {} disconnected a client whose requests or "

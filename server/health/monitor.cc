@@ -121,12 +121,22 @@ void HealthMonitor::tick(uint64_t now_us) {
   if (!again) own_ = build_own_report();
   update_followers();
   update_unreachable();
+  sum_counters_of_others();
   update_shard_links(elapsed_us);
   broadcast_report();
   if (again) return;
   // Keeps the samples in order for the status page's charts, even if the wall clock was set back.
   history_.forget_since(second);
   record_history_sample(second);
+}
+
+void HealthMonitor::sum_counters_of_others() {
+  auto& sums = host_.node.stats().of_others;
+  sums = {};
+  for (const auto& [id, received] : received_) {
+    sums.connections_rejected += received.report.connections_rejected;
+    sums.evicted_clients += received.report.evicted_clients;
+  }
 }
 
 void HealthMonitor::update_caught_up() {
@@ -204,6 +214,11 @@ NodeReport HealthMonitor::build_own_report() {
   const NumericSettings numbers = host_.settings.numbers();
   report.fragmented_bytes = heap::usage().fragmented();
   report.memory_max_bytes = numbers.memory_max_bytes;
+  report.refused_for_size = size_refusals_.update(stats.size_refusals, now_us_, 20 * kHalfMinuteUs);
+  report.rejects_clients =
+      rejected_clients_.update(stats.connections_rejected, now_us_, 2 * kHalfMinuteUs);
+  report.connections_rejected = stats.connections_rejected;
+  report.evicted_clients = stats.evicted_clients;
   report.snapshot_log_bytes = numbers.snapshot_log_bytes;
   report.leader_priority = numbers.leader_priority;
   report.settings = shared_settings(host_.settings.all());

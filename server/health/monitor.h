@@ -70,6 +70,7 @@ class HealthMonitor {
   uint64_t rate_since_previous(uint64_t counter, uint64_t& previous) const;
   void update_members(uint64_t since_us);
   void update_followers();
+  void sum_counters_of_others();
   void update_unreachable();
   void update_shard_links(uint64_t elapsed_us);
   std::vector<ShardLink> measure_shard_links(ShardStatus shard);
@@ -122,6 +123,8 @@ class HealthMonitor {
   RecentGrowth memory_errors_;
   RecentGrowth replicaof_calls_;
   RecentGrowth dropped_clients_;
+  RecentGrowth rejected_clients_;
+  RecentGrowth size_refusals_;
 
   // The time and the counters at the previous build_own_report(), from which rates and latencies
   // are computed.

@@ -56,6 +56,10 @@ enum NodeReportTag : uint8_t {
   kDumpProblem,
   kRejectedReplicaof,
   kPreservedFiles,
+  kRefusedForSize,
+  kRejectsClients,
+  kConnectionsRejected,
+  kEvictedClients,
 };
 
 // Their tags follow kFirstNumberTag, in this order. Add new ones at the end.
@@ -257,6 +261,11 @@ std::string encode_node_report(const NodeReport& report) {
   if (report.rejected_replicaof) put_field(message, kRejectedReplicaof, uint8_t{1});
   if (!report.preserved_files.empty())
     put_field(message, kPreservedFiles, truncate_report_text(report.preserved_files));
+  if (report.refused_for_size) put_field(message, kRefusedForSize, uint8_t{1});
+  if (report.rejects_clients) put_field(message, kRejectsClients, uint8_t{1});
+  if (report.connections_rejected != 0)
+    put_field(message, kConnectionsRejected, report.connections_rejected);
+  if (report.evicted_clients != 0) put_field(message, kEvictedClients, report.evicted_clients);
   uint8_t tag = kFirstNumberTag;
   for (const auto number : kReportNumbers) put_field(message, tag++, report.*number);
   return message;
@@ -291,6 +300,10 @@ std::optional<NodeReport> decode_node_report(std::string_view message) {
   report.long_script = flag(kLongScript);
   report.link_flaps = flag(kLinkFlaps);
   report.rejected_replicaof = flag(kRejectedReplicaof);
+  report.refused_for_size = flag(kRefusedForSize);
+  report.rejects_clients = flag(kRejectsClients);
+  fields->get(kConnectionsRejected, report.connections_rejected);
+  fields->get(kEvictedClients, report.evicted_clients);
   if (uint8_t fitness = 0; fields->get(kFitness, fitness))
     report.fitness = std::min(static_cast<raft::Fitness>(fitness), raft::Fitness::kUnfit);
   if (std::string speed; fields->get(kNodeSpeed, kTextMax, speed))

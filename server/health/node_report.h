@@ -100,7 +100,11 @@ struct NodeReport {
   std::optional<NodeSpeed> speed{};
   raft::Fitness fitness = raft::Fitness::kFit;  // raft::Status::fitness
   bool link_flaps = false;  // it has repeatedly lost and regained contact with the same leader
-  bool rejected_replicaof = false;  // in the last minutes
+  bool rejected_replicaof = false;    // in the last minutes
+  bool refused_for_size = false;      // a command, in the last minutes
+  bool rejects_clients = false;       // in the last minute it has rejected a connection
+  uint64_t connections_rejected = 0;  // these two: see Stats
+  uint64_t evicted_clients = 0;
 
   friend bool operator==(const NodeReport&, const NodeReport&) = default;
 };

@@ -8,6 +8,7 @@
 #include <memory>
 #include <span>
 #include <string_view>
+#include <utility>
 
 namespace raftkv::server {
 
@@ -47,6 +48,12 @@ class ByteBuffer {
   void consume(size_t bytes) {
     size_ -= bytes;
     head_ = size_ == 0 ? 0 : head_ + bytes;
+  }
+  // Frees the memory that the content does not need. Invalidates views.
+  void shrink_to_fit() {
+    ByteBuffer fitting;
+    fitting.append(view());
+    *this = std::move(fitting);
   }
   // Drops the content and frees the memory.
   void reset() { *this = ByteBuffer(); }

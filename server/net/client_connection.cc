@@ -34,6 +34,8 @@ constexpr uint8_t kDeclinedMoves = 2;
 constexpr size_t kQueuedInputBytes = size_t{64} << 10;
 // Any command may take this much, so that small ones still run when the memory for clients is full.
 constexpr size_t kAllowanceMin = size_t{1} << 20;
+constexpr size_t kModerateBytes = size_t{256} << 10;  // of a large request
+constexpr size_t kTransactionGrowthMax = size_t{1} << 20;
 
 // True for BLPOP and its relatives, outside of a transaction.
 bool would_pop(const ClientState& client, Args args) {
@@ -135,27 +137,91 @@ std::span<char> ClientConnection::space() {
   }
   const size_t allowance = input_.allowance(logged_in_);
   if (allowance == 0) return {};  // reading goes on in the next turn
+  if (in_large_transaction() && !std::exchange(was_admitted_, false) && !admit_input(0))
+      [[unlikely]]
+    return {};
   const std::span<char> room =
       reads_into_shared() ? input_.shared_space() : private_read_space(allowance);
   return room.first(std::min(room.size(), allowance));
 }
 
-// Returns room to read into in the connection's own buffer. Empty while other clients' large
-// requests use up maxmemory-clients. If those stall, the largest client is evicted at the end of
-// the turn, which may be this one.
+// Returns room to read into in the connection's own buffer. Empty if the request must wait.
 std::span<char> ClientConnection::private_read_space(size_t allowance) {
   const size_t bytes = logged_in_ ? input_.next_read_bytes() : allowance;
   if (!input_.grows_large(bytes)) return input_.prepare(bytes);
-  const ClientInput::Growth growth = input_.admit(bytes);
-  if (growth == ClientInput::Growth::kWaits) return {};
-  if (growth == ClientInput::Growth::kOverdue) {
-    account_memory();
-    mark_dirty();
-    if (context_.memory.buffers > context_.buffer_limit()) return {};
-  }
+  if (logged_in_ && !admit_input(bytes)) return {};
   const std::span<char> room = input_.prepare_large(bytes);
   account_memory();
   return room;
+}
+
+// Reserves the memory for a large read of `bytes`, or with 0 asks whether a large transaction may
+// go on. If that is not possible, stops reading and returns false.
+bool ClientConnection::admit_input(size_t bytes, bool forced) {
+  begin_large_request();
+  const size_t more = bytes == 0 ? 0 : input_.unreserved_growth(bytes);
+  const bool is_reserved =
+      more == 0 && (bytes != 0 || input_.expected_bytes() > ClientInput::kLargeBytes);
+  // Only moderate requests overtake the oldest one, which could otherwise wait for ever.
+  const ClientConnection* oldest = context_.large_requests.front();
+  const bool is_moderate = !in_large_transaction() && input_.memory() + more <= kModerateBytes;
+  const size_t needed = more + (awaits_room_ ? transaction_growth() : 0);
+  const bool admitted = forced || is_reserved ||
+                        ((oldest == this || is_moderate || !oldest->awaits_room_) &&
+                         context_.has_room(memory_, needed, oldest == this, is_moderate));
+  const bool waited = std::exchange(awaits_room_, !admitted);
+  if (admitted) {
+    if (bytes != 0) input_.reserve(bytes);
+    if (waited) hold_ = {};
+  } else {
+    if (!waited) ++context_.stats->memory_waits;
+    stream_->set_reading(false);
+  }
+  account_memory();
+  return admitted;
+}
+
+void ClientConnection::retry_large_request(bool forced) {
+  const size_t bytes = input_.next_read_bytes();
+  if (!admit_input(input_.grows_large(bytes) ? bytes : 0, forced)) return;
+  was_admitted_ = true;
+  received_ms_ = uv_now(context_.loop);
+  if (phase_ == Phase::kOpen && !input_ended_) stream_->set_reading(true);
+}
+
+// The queue of a transaction doubles when it is full. Memory is set aside for that while the
+// transaction is being read, or all waiting transactions would be admitted to the same free bytes.
+size_t ClientConnection::transaction_growth() const {
+  if (!in_large_transaction()) return 0;
+  const size_t doubled = 2 * (state().multi_bytes + ClientInput::kLargeBytes);
+  return std::min(doubled - std::min(doubled, sink_->buffer_bytes()), kTransactionGrowthMax);
+}
+
+void ClientConnection::begin_large_request() {
+  if (large_request_) return;
+  large_request_ = context_.large_requests.insert(context_.large_requests.end(), this);
+}
+
+void ClientConnection::end_large_request() {
+  if (large_request_) context_.large_requests.erase(*std::exchange(large_request_, std::nullopt));
+  awaits_room_ = false;
+  hold_.input_ms = 0;
+}
+
+// Keeps the connection's place among the large requests until the request, or its transaction, is
+// complete. The next request of a pipeline goes to the end.
+void ClientConnection::follow_large_request(bool executed) {
+  if ((executed || blocked_ || phase_ != Phase::kOpen) && !in_large_transaction()) {
+    end_large_request();
+    if (context_.memory.waiting != 0) input_.release_large();
+  }
+  if (logged_in_ && input_.is_large() && !is_execution_paused()) begin_large_request();
+  // A transaction also grows by commands that were read earlier, so it must not count as admitted
+  // until its next read.
+  if (in_large_transaction() && phase_ == Phase::kOpen && !blocked_ && !awaits_room_) {
+    account_memory();
+    admit_input(0);
+  }
 }
 
 bool ClientConnection::reads_into_shared() const {
@@ -199,6 +265,7 @@ void ClientConnection::on_input_end(int status) {
 // of input_.
 void ClientConnection::execute_from(std::string_view input, bool shared, bool may_queue) {
   bool turn_over = false;
+  const size_t size_before = input.size();
   if (may_queue && logged_in_ && !input.empty() && context_.is_overloaded()) [[unlikely]] {
     queued_ = context_.overload_queue.push(*this, execution_ms_ + sending_ms_);
     throttled_ = was_queued_ = true;
@@ -210,6 +277,8 @@ void ClientConnection::execute_from(std::string_view input, bool shared, bool ma
   } else {
     input_.discard();
   }
+  if (large_request_ || input_.is_large() || in_large_transaction()) [[unlikely]]
+    follow_large_request(input.size() != size_before);
   sink_->state().input_bytes = input_.size();
   account_memory();
   if (turn_over || !sink_->output().empty() || phase_ != Phase::kOpen) mark_dirty();
@@ -262,7 +331,10 @@ bool ClientConnection::execute_next(std::string_view& input) {
       return true;
     case resp::ParseStatus::kError:
       input.remove_prefix(input.size());
-      if (parser.too_large()) record_large_request(parser.error());
+      if (parser.too_large()) {
+        ++context_.stats->size_refusals;
+        record_large_request(parser.error());
+      }
       sink_->protocol_error(parser.error());
       no_more_requests();
       return false;
@@ -386,8 +458,9 @@ bool ClientConnection::reads_ahead() const {
   // No read-ahead before AUTH, or anybody could fill a whole query buffer on each connection.
   if (!sink_->state().authenticated) return false;
   if (queued_ && input_.size() < kQueuedInputBytes) return true;  // to notice a disconnect
-  return (output_.full(*sink_) || sink_->may_wait_forever()) &&
-         input_.size() < context_.options.query_buffer_bytes_max;
+  return (output_.full(*sink_) || sink_->may_wait_forever() ||
+          (output_.busy() && sink_->awaits_memory())) &&
+         !awaits_room_ && input_.size() < context_.options.query_buffer_bytes_max;
 }
 
 void ClientConnection::may_resume() {
@@ -462,6 +535,11 @@ void ClientConnection::account_memory() {
     now.before_login =
         now.buffers + socket_bytes_ + (tls ? tls->memory() - tls->input_memory() : 0);
   }
+  if (!awaits_room_ && logged_in_) now.relayed = multiplexed_.buffered_input();
+  if (large_request_) [[unlikely]] {
+    if (awaits_room_) now.waiting = now.buffers;
+    if (!awaits_room_ && !blocked_) now.buffers += transaction_growth();
+  }
   context_.set_memory(memory_, now);
   account_backlog(unsent);
 }
@@ -487,6 +565,28 @@ void ClientConnection::set_delayed(bool delayed) {
   context_.delayed_subscribers += delayed ? 1 : -1;
 }
 
+bool ClientConnection::holds_temporary_memory() const {
+  if (awaits_room_) return false;
+  return large_request_ || output_.busy() || multiplexed_.buffered_output() != 0 ||
+         (is_execution_paused() && !sink_->awaits_element() &&
+          (input_.is_large() || in_large_transaction()));
+}
+
+// Counts only the time in which it is the client's turn to send or to read.
+bool ClientConnection::exceeds_hold_time(uint64_t elapsed_ms, uint64_t stall_ms) {
+  const bool must_send =
+      large_request_ && !awaits_room_ && (!is_execution_paused() || sink_->awaits_element());
+  const bool must_read = output_.busy() || multiplexed_.buffered_output() != 0;
+  output_.account_sent(sink_->state());
+  const uint64_t bytes = state().total_input_bytes + state().total_output_bytes;
+  const bool stalled = std::exchange(hold_.transferred_bytes, bytes) == bytes;
+  hold_.input_ms += must_send ? elapsed_ms : 0;
+  hold_.output_ms = must_read ? hold_.output_ms + elapsed_ms : 0;
+  hold_.stalled_ms = stalled && (must_send || must_read) ? hold_.stalled_ms + elapsed_ms : 0;
+  return hold_.stalled_ms >= stall_ms ||
+         std::max(hold_.input_ms, hold_.output_ms) >= context_.options.hold_ms;
+}
+
 void ClientConnection::trim() {
   input_.trim();
   if (sink_->output().empty()) sink_->output().reset();
@@ -500,7 +600,8 @@ void ClientConnection::trim() {
 size_t ClientConnection::free_client_memory() const {
   const size_t limit = context_.buffer_limit();
   if (limit == 0) return SIZE_MAX;
-  return std::max(limit + limit / 4, context_.memory.buffers) - context_.memory.buffers;
+  const size_t used = context_.memory.buffers - context_.tolerated_bytes(context_.memory.waiting);
+  return std::max(limit + limit / 4, used) - used;
 }
 
 size_t ClientConnection::memory_allowance() const {
@@ -512,7 +613,9 @@ bool ClientConnection::reserve(size_t bytes) {
     ++context_.stats->evicted_clients;
     return false;
   }
-  context_.set_memory(memory_, {memory_.buffers + bytes, memory_.unsent, memory_.before_login});
+  ClientMemory now = memory_;
+  now.buffers += bytes;
+  context_.set_memory(memory_, now);
   return true;
 }
 
@@ -565,7 +668,9 @@ void ClientConnection::on_closed() {
 
 void ClientConnection::on_written(int status) {
   if (output_.written(status, sink_->state()) != 0) return close();
-  if (!output_.busy()) mark_dirty();
+  if (output_.busy()) return;
+  hold_.output_ms = 0;
+  mark_dirty();
 }
 
 void ClientConnection::on_output_progress() {
@@ -621,6 +726,7 @@ void ClientConnection::close() {
   const bool drops_replies = output_.busy() || (!in_order && multiplexed_.buffered_output() != 0);
   phase_ = Phase::kClosed;
   context_.set_memory(memory_, {});
+  end_large_request();
   set_delayed(false);
   if (dirty_slot_ != DirtyConnections::kNone) context_.dirty.remove(dirty_slot_);
   if (queued_) context_.overload_queue.remove(*queued_);
@@ -648,7 +754,7 @@ void ClientConnection::housekeep() {
   // The kernel of a client that has crashed would reject unsent replies, so only a slow one has
   // any. A stranger gets no more time for them.
   const bool delivering = logged_in_ && (output_.busy() || multiplexed_.buffered_output() != 0);
-  const bool awaits_turn = queued_ || can_proceed();
+  const bool awaits_turn = queued_ || awaits_room_ || can_proceed();
   if ((input_ended_ && !delivering && !awaits_turn) || phase_ == Phase::kLingering) {
     const uint64_t patience_ms = delivering ? kLingerWithRepliesMs : kHalfClosedMs;
     if (now >= deadline_ms_ && now - output_.last_send_progress_ms() >= patience_ms) close();

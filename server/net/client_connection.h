@@ -7,6 +7,9 @@
 // the client. It also keeps reading while a command waits that may never be answered (such as
 // BLPOP), to notice when the client disconnects.
 //
+// Memory: a large request is read only when there is room for it below maxmemory-clients, and waits
+// until then (ConnectionContext::has_room()).
+//
 // Overload: once a turn has taken too much time or memory, connections with commands wait in
 // ConnectionContext::overload_queue, which the listener serves for a while in each turn.
 //
@@ -16,6 +19,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <list>
 #include <optional>
 #include <span>
 #include <string_view>
@@ -90,6 +94,16 @@ class ClientConnection final : public SessionOwner, public Stranger, private Dup
   // lingered for too long, and frees buffers that it has not used lately.
   void housekeep();
 
+  // True if its large request waits for memory.
+  bool awaits_room() const { return awaits_room_; }
+  // Continues to read that request if there is room now, or regardless of that if `forced`.
+  void retry_large_request(bool forced);
+  // True if it holds memory that it will free when its request has run or its reply is sent.
+  bool holds_temporary_memory() const;
+  // Call this periodically while other clients wait for memory. True if the client has kept them
+  // waiting for too long: for ClientOptions::hold_ms, or for `stall_ms` without any progress.
+  bool exceeds_hold_time(uint64_t elapsed_ms, uint64_t stall_ms);
+
   // Frees the buffers that are empty, and were kept for the next commands.
   void trim();
   const ClientMemory& memory() const { return memory_; }
@@ -105,6 +119,7 @@ class ClientConnection final : public SessionOwner, public Stranger, private Dup
   void may_resume() override;
   bool reserve(size_t bytes) override;
   size_t memory_allowance() const override;
+  bool enforces_deadlines() const override { return true; }
 
  private:
   enum class Phase : uint8_t {
@@ -127,6 +142,12 @@ class ClientConnection final : public SessionOwner, public Stranger, private Dup
   void on_input_end(int status) override;
   bool reads_into_shared() const;
   std::span<char> private_read_space(size_t allowance);
+  bool in_large_transaction() const { return state().multi_bytes > ClientInput::kLargeBytes; }
+  bool admit_input(size_t bytes, bool forced = false);
+  size_t transaction_growth() const;
+  void begin_large_request();
+  void end_large_request();
+  void follow_large_request(bool executed);
 
   // Requests.
   void resume_execution(bool may_queue);
@@ -185,6 +206,8 @@ class ClientConnection final : public SessionOwner, public Stranger, private Dup
   bool was_queued_ = false;      // its pending input has waited in the overload queue
   bool delayed_ = false;         // it counts for ConnectionContext::delayed_subscribers
   bool awaits_replies_ = false;  // its unsent output may have replies, and not only messages
+  bool awaits_room_ = false;
+  bool was_admitted_ = false;  // retry_large_request() has allowed the next read
   bool killed_ = false;
   bool hung_up_ = false;      // killed, and the output is not sent
   bool input_ended_ = false;  // the client sends no more
@@ -199,6 +222,15 @@ class ClientConnection final : public SessionOwner, public Stranger, private Dup
   uint64_t anonymous_since_ms_ = 0;  // for the login timeout
   uint64_t paused_until_ms_ = 0;     // for ClientState::guesses_passwords
   size_t socket_bytes_ = 0;          // in the kernel's buffers; sampled until the login
+  // Its place in ConnectionContext::large_requests.
+  std::optional<std::list<ClientConnection*>::iterator> large_request_;
+  // For how long it has held memory that others wait for, with its current request and reply.
+  struct {
+    uint64_t input_ms = 0;
+    uint64_t output_ms = 0;
+    uint64_t stalled_ms = 0;
+    uint64_t transferred_bytes = 0;  // in both directions, at the last exceeds_hold_time()
+  } hold_;
 };
 
 }  // namespace raftkv::server

@@ -12,11 +12,6 @@ constexpr size_t kTurnBytesMax = size_t{1} << 20;
 // The limit once the turn's time is over. It is not 0, because sockets are reported in the same
 // order in each turn, and the last ones would never be read.
 constexpr size_t kLateTurnBytesMax = size_t{16} << 10;
-// A large request stops waiting for memory once no large input buffer was freed for this time.
-constexpr uint64_t kMemoryWaitMs = 1000;
-// After such a wait has timed out, no request waits for memory for this time. Otherwise stalled
-// clients could delay every large request.
-constexpr uint64_t kNoMemoryWaitMs = 30'000;
 
 resp::ParserLimits parser_limits(const ClientOptions& options) {
   resp::ParserLimits limits;
@@ -50,7 +45,8 @@ size_t ClientInput::allowance(bool logged_in) {
 std::span<char> ClientInput::shared_space() {
   const std::span<char> shared(context_.read_buffer.get(), ConnectionContext::kReadBufferBytes);
   if (!buffer_.empty()) std::memcpy(shared.data(), buffer_.view().data(), buffer_.size());
-  return shared.subspan(buffer_.size());
+  const std::span<char> room = shared.subspan(buffer_.size());
+  return context_.is_input_scarce() ? room.first(kJoinBytesMax + 1) : room;
 }
 
 // Asks only for the missing bytes if they fit, so that the end of a large request does not double
@@ -66,28 +62,12 @@ size_t ClientInput::final_capacity(size_t bytes) const {
   return std::max(buffer_.growth_for(bytes), buffer_.size() + parser_.bytes_needed());
 }
 
-ClientInput::Growth ClientInput::admit(size_t bytes) {
+size_t ClientInput::unreserved_growth(size_t bytes) const {
   const size_t whole = final_capacity(bytes);
-  const size_t more = whole - std::min(whole, buffer_.capacity());
-  const size_t limit = context_.buffer_limit();
-  if (limit == 0 || (waits_since_ms_ == 0 && more <= reserved_growth_bytes_))
-    return Growth::kAllowed;
-  // The last quarter is left for replies and small requests.
-  if (context_.memory.buffers - reserved_growth_bytes_ + more <= limit - limit / 4)
-    return Growth::kAllowed;
-  const uint64_t now = uv_now(context_.loop);
-  if (waits_since_ms_ == 0) waits_since_ms_ = now;
-  if (now >= context_.no_wait_until_ms) {
-    const uint64_t waited_ms = now - std::max(waits_since_ms_, context_.input_freed_ms);
-    if (waited_ms < kMemoryWaitMs) return Growth::kWaits;
-    context_.no_wait_until_ms = now + kNoMemoryWaitMs;
-  }
-  reserved_growth_bytes_ = more;
-  return Growth::kOverdue;
+  return whole - std::min(whole, buffer_.capacity() + reserved_growth_bytes_);
 }
 
 std::span<char> ClientInput::prepare_large(size_t bytes) {
-  waits_since_ms_ = 0;
   reserved_growth_bytes_ = final_capacity(bytes) - buffer_.growth_for(bytes);
   return buffer_.prepare(bytes);
 }
@@ -99,10 +79,14 @@ void ClientInput::keep(std::string_view rest, bool shared) {
   } else {
     buffer_.consume(buffer_.size() - rest.size());
   }
-  if (!buffer_.empty() || buffer_.capacity() <= kKeptBytes) return;
+  if (!buffer_.empty() || !is_large()) return;
   buffer_.reset();
   reserved_growth_bytes_ = 0;
-  context_.input_freed_ms = uv_now(context_.loop);
+}
+
+void ClientInput::release_large() {
+  reserved_growth_bytes_ = 0;
+  if (is_large() && buffer_.size() <= kLargeBytes) buffer_.shrink_to_fit();
 }
 
 void ClientInput::trim() {

@@ -20,12 +20,8 @@ namespace raftkv::server {
 
 class ClientInput {
  public:
-  // Whether the own buffer may grow for a large request.
-  enum class Growth : uint8_t {
-    kAllowed,
-    kWaits,    // for the large requests of other clients, which take the memory
-    kOverdue,  // those requests have stalled, so this one now counts in memory() regardless
-  };
+  // An input buffer above this size is large: it needs admission, and is not kept when empty.
+  static constexpr size_t kLargeBytes = size_t{64} << 10;
 
   explicit ClientInput(ConnectionContext& context);
 
@@ -50,9 +46,13 @@ class ClientInput {
 
   // How much room the next read should have for the request that is being parsed.
   size_t next_read_bytes() const;
-  // True if room for `bytes` needs admit() and prepare_large(); else prepare() will do.
-  bool grows_large(size_t bytes) const { return buffer_.growth_for(bytes) > kKeptBytes; }
-  Growth admit(size_t bytes);
+  // True if room for `bytes` needs reserve() and prepare_large(); else prepare() will do.
+  bool grows_large(size_t bytes) const { return buffer_.growth_for(bytes) > kLargeBytes; }
+  bool is_large() const { return buffer_.capacity() > kLargeBytes; }
+  // By how much reserve(bytes) would raise memory().
+  size_t unreserved_growth(size_t bytes) const;
+  // Sets aside the memory for `bytes`, and for all that the request has announced.
+  void reserve(size_t bytes) { reserved_growth_bytes_ += unreserved_growth(bytes); }
   // These return room for at least `bytes` (more than 0), and invalidate views.
   std::span<char> prepare(size_t bytes) { return buffer_.prepare(bytes); }
   std::span<char> prepare_large(size_t bytes);
@@ -67,6 +67,8 @@ class ClientInput {
 
   // Keeps only `rest`, which is a suffix of the content or, if `shared`, in the shared buffer.
   void keep(std::string_view rest, bool shared);
+  // Gives up the memory of a finished large request, if only a little input follows it.
+  void release_large();
   // Drops the content.
   void discard() { buffer_.reset(); }
   // Frees the memory that was kept for the next requests, unless there is content.
@@ -82,8 +84,6 @@ class ClientInput {
   // A longer one grows in the connection's own buffer.
   static constexpr size_t kJoinBytesMax = size_t{16} << 10;
   static_assert(kJoinBytesMax < ConnectionContext::kReadBufferBytes / 2);
-  // An empty input buffer up to this size is kept until the client has sent nothing for a while.
-  static constexpr size_t kKeptBytes = size_t{64} << 10;
 
   size_t final_capacity(size_t bytes) const;
 
@@ -91,7 +91,6 @@ class ClientInput {
   resp::RequestParser parser_;
   ByteBuffer buffer_;
   size_t reserved_growth_bytes_ = 0;  // memory that is set aside for the growth of buffer_
-  uint64_t waits_since_ms_ = 0;       // for that memory; 0: it does not wait
   uint64_t turn_ = 0;                 // the turn in which turn_bytes_ were read
   size_t turn_bytes_ = 0;
 };

@@ -34,6 +34,10 @@ struct ClientOptions {
   size_t output_bytes_soft = size_t{1} << 20;
   size_t output_bytes_hard = size_t{256} << 20;
   uint64_t output_stall_ms = 10'000;
+  // While other clients wait for memory, a client that holds some is disconnected if it transfers
+  // nothing for hold_stall_ms, or does not finish its request or reply within hold_ms.
+  uint64_t hold_stall_ms = 3000;
+  uint64_t hold_ms = 10'000;
   size_t query_buffer_bytes_max = size_t{1} << 30;  // client-query-buffer-limit
   // For the buffers of all clients together (maxmemory-clients). 0: no limit.
   size_t buffer_bytes_max = 0;

@@ -3,6 +3,7 @@
 #include <glog/logging.h>
 #include <time.h>
 
+#include <algorithm>
 #include <utility>
 
 namespace raftkv::server {
@@ -59,6 +60,27 @@ void ConnectionContext::record_shortage() {
 
 size_t ConnectionContext::buffer_limit() const {
   return options.buffer_bytes_max / (uv_now(loop) < shortage_until_ms ? 4 : 1);
+}
+
+size_t ConnectionContext::tolerated_bytes(size_t waiting) const {
+  if (large_requests.empty() || uv_now(loop) < shortage_until_ms) return 0;
+  return std::min(waiting + memory.relayed, options.buffer_bytes_max);
+}
+
+// The size of a request with many arguments is known only at its end, so several half-received ones
+// could wait for each other. Therefore the oldest does not wait for those that wait themselves.
+bool ConnectionContext::has_room(const ClientMemory& own, size_t more, bool is_oldest,
+                                 bool is_moderate) const {
+  const size_t limit = buffer_limit();
+  if (limit == 0) return true;
+  // The last quarter is left for replies and small requests, and half of it for moderate ones.
+  const size_t moderate = is_moderate ? limit / 8 : 0;
+  const size_t used = memory.buffers + more - std::min(memory.buffers + more, moderate);
+  if (used + std::min(memory.unsent, limit / 4) <= limit - limit / 4 &&
+      used <= large_requests_bytes_max)
+    return true;
+  const size_t active = memory.buffers - tolerated_bytes(memory.waiting - own.waiting);
+  return is_oldest && active + more <= limit - limit / 8;
 }
 
 std::string name_in_log(const ClientState& client) {

@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <list>
 #include <memory>
 #include <string>
 #include <vector>
@@ -51,6 +52,9 @@ struct ClientMemory {
   size_t unsent = 0;
   // Until the login: `buffers`, plus what TLS and the kernel's socket buffers hold.
   size_t before_login = 0;
+  size_t waiting = 0;  // `buffers`, while a large request waits for memory
+  // Otherwise the part of `buffers` that a relay has sent ahead, which no admission can hold back.
+  size_t relayed = 0;
 };
 
 // What the connections of one listener share.
@@ -81,11 +85,23 @@ struct ConnectionContext {
   void record_shortage();
   // maxmemory-clients, or less for a while after a shortage. 0: no limit.
   size_t buffer_limit() const;
+  // Of `waiting` and memory.relayed, the bytes for which no client is evicted. Waiting requests
+  // have received some bytes already, and must not keep the oldest one from finishing.
+  size_t tolerated_bytes(size_t waiting) const;
+  // True if the connection whose part of `memory` is `own` may take `more` bytes for a large
+  // request.
+  bool has_room(const ClientMemory& own, size_t more, bool is_oldest, bool is_moderate) const;
+  // True if new requests should be read in small steps, because they may have to wait.
+  bool is_input_scarce() const {
+    return memory.buffers > options.buffer_bytes_max / 4 && options.buffer_bytes_max != 0;
+  }
   // Sets `part`, which is one connection's part of `memory`, to `value`.
   void set_memory(ClientMemory& part, ClientMemory value) {
     memory.buffers += value.buffers - part.buffers;
     memory.unsent += value.unsent - part.unsent;
     memory.before_login += value.before_login - part.before_login;
+    memory.waiting += value.waiting - part.waiting;
+    memory.relayed += value.relayed - part.relayed;
     part = value;
   }
 
@@ -108,8 +124,9 @@ struct ConnectionContext {
   uint64_t turn_sending_ms = 0;
   size_t login_bytes = 0;  // parsed in this turn for connections that have not logged in
   ClientMemory memory;
-  uint64_t input_freed_ms = 0;    // when a large input buffer was last freed
-  uint64_t no_wait_until_ms = 0;  // after a request has waited for memory in vain
+  size_t large_requests_bytes_max = SIZE_MAX;  // ClientListener::limit_large_requests()
+  // The connections that are receiving a large request or transaction, the oldest first.
+  std::list<ClientConnection*> large_requests;
   uint64_t shortage_until_ms = 0;
   size_t delayed_subscribers = 0;  // ClientListener::has_delayed_subscribers()
   bool output_is_scarce = false;   // unsent replies take memory that other clients need

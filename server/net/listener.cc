@@ -34,6 +34,8 @@ constexpr size_t kNotLoggedInBytesMin = size_t{1} << 20;
 constexpr size_t kNotLoggedInBytesMax = size_t{64} << 20;
 // More than a connection takes that is logging in or listens at the Sentinel port, even with TLS.
 constexpr size_t kLargeStrangerBytes = size_t{64} << 10;
+// A client with less memory than this keeps nobody waiting.
+constexpr size_t kHeldBytesMin = size_t{16} << 10;
 // What libuv opens for the loop of an I/O thread.
 constexpr size_t kDescriptorsPerLoop = 4;
 
@@ -151,6 +153,8 @@ class ClientListener::Impl {
   void closed(ClientConnection& connection);
   void serve_overload_queue();
   void evict_clients();
+  void retry_large_requests();
+  void enforce_hold_times(uint64_t elapsed_ms);
   void trim_clients(size_t limit);
   void housekeep();
   void close_all();
@@ -177,7 +181,9 @@ class ClientListener::Impl {
   size_t fd_limit_connections_ = 0;   // how many connections the limit on open files was asked for
   size_t descriptors_ = 0;            // how many it allows
   size_t memory_low_since_trim_ = 0;  // the least memory of all clients since trim_clients()
-  size_t proxied_ = 0;                // clients that are proxied to the leader
+  uint64_t since_hold_check_ms_ = 0;
+  bool has_closed_holder_ = false;  // since clients began to wait for memory
+  size_t proxied_ = 0;              // clients that are proxied to the leader
 
   bool stopping_ = false;
   uint64_t stop_deadline_ms_ = 0;
@@ -431,6 +437,7 @@ void ClientListener::Impl::flush() {
   }
   if (count != 0) context_.dirty.drop_front(count);
   evict_clients();
+  if (context_.memory.waiting != 0) retry_large_requests();
   heap_reserve::fill();
   ++context_.turn;
   context_.login_bytes = 0;
@@ -465,7 +472,7 @@ void ClientListener::Impl::evict_clients() {
         state.login.user_id == acl::kOperatorId || (state.no_evict && size <= limit / 8);
     return std::pair(!spared, size);
   };
-  while (size_of(all) > limit) {
+  while (size_of(all) > limit + context_.tolerated_bytes(all.waiting)) {
     ClientConnection& largest = *std::ranges::max_element(clients_, {}, rank)->second;
     LOG_EVERY_T(WARNING, 1) << "client " << name_in_log(largest.state())
                             << " closed: its buffers use " << size_of(largest.memory())
@@ -475,6 +482,55 @@ void ClientListener::Impl::evict_clients() {
     ++context_.stats->evicted_clients;
     largest.close();
   }
+}
+
+void ClientListener::Impl::retry_large_requests() {
+  for (ClientConnection* connection : context_.large_requests) {
+    if (connection->awaits_room()) connection->retry_large_request(/*forced=*/false);
+  }
+}
+
+// While requests or commands wait for memory, closes the largest of the clients that have held
+// theirs for too long. Time is counted in ticks, so that no client is blamed for a long command.
+void ClientListener::Impl::enforce_hold_times(uint64_t elapsed_ms) {
+  const bool requests_wait = context_.memory.waiting != 0;
+  const bool commands_wait = context_.memory.unsent != 0 && views_.dataset.memory().commands_wait;
+  if (!requests_wait && !commands_wait) {
+    has_closed_holder_ = false;
+    return;
+  }
+  const auto held_by = [&](const ClientConnection* connection) {
+    const ClientMemory& memory = connection->memory();
+    return (requests_wait && !connection->awaits_room() ? memory.buffers : 0) +
+           (commands_wait ? memory.unsent : 0);
+  };
+  // A queue of stalled clients must not delay the others by the whole deadline each.
+  const uint64_t stall_ms = context_.options.hold_stall_ms / (has_closed_holder_ ? 3 : 1);
+  std::vector<ClientConnection*> overdue;
+  size_t largest = 0;
+  size_t temporary = 0;
+  for (const auto& [id, connection] : clients_) {
+    const bool is_overdue = connection->exceeds_hold_time(elapsed_ms, stall_ms);
+    if (held_by(&*connection) < kHeldBytesMin) continue;
+    if (connection->holds_temporary_memory()) temporary += held_by(&*connection);
+    if (!is_overdue) continue;
+    overdue.push_back(&*connection);
+    largest = std::max(largest, held_by(&*connection));
+  }
+  for (ClientConnection* connection : overdue) {
+    if (held_by(connection) < largest / 2) continue;
+    LOG_EVERY_T(WARNING, 1) << "client " << name_in_log(connection->state()) << " closed: it held "
+                            << held_by(connection) << " bytes for a request or reply that it "
+                            << "transferred too slowly, while other clients waited for memory";
+    ++context_.stats->evicted_clients;
+    has_closed_holder_ = true;
+    connection->close();
+  }
+  // Waiting is futile if the memory is held by lasting state, such as subscriptions. The oldest
+  // request then goes on, and evict_clients() decides who must leave.
+  if (context_.memory.waiting == 0 || temporary > context_.buffer_limit() / 16) return;
+  ClientConnection& oldest = *context_.large_requests.front();
+  if (oldest.awaits_room()) oldest.retry_large_request(/*forced=*/true);
 }
 
 // Frees the empty buffers of all clients when memory nears `limit`, to avoid evicting a client.
@@ -512,6 +568,10 @@ void ClientListener::Impl::housekeep() {
   context_.output_is_scarce =
       (limit != 0 && context_.memory.unsent > limit) ||
       (context_.memory.unsent != 0 && views_.dataset.memory().replies_over_budget);
+  // The timer runs faster if there are many clients.
+  since_hold_check_ms_ += uv_timer_get_repeat(&timer_);
+  if (since_hold_check_ms_ >= kHousekeepingTickMs)
+    enforce_hold_times(std::exchange(since_hold_check_ms_, 0));
   const size_t slice = clients_.size() / kHousekeepingSlices + 1;
   const size_t count = std::min(slice, kHousekeptPerTickMax);
   uv_timer_set_repeat(&timer_, std::max<uint64_t>(kHousekeepingTickMs * count / slice, 1));
@@ -644,6 +704,9 @@ bool ClientListener::has_delayed_subscribers() const {
 }
 const DurationHistogram& ClientListener::reply_times() const {
   return impl_->context().reply_times;
+}
+void ClientListener::limit_large_requests(size_t bytes) {
+  impl_->context().large_requests_bytes_max = bytes;
 }
 ClientOptions& ClientListener::options() {
   return impl_->context().options;

@@ -101,6 +101,9 @@ class ClientListener {
   // count.
   const DurationHistogram& reply_times() const;
 
+  // Large requests also wait while the buffers of all clients exceed `bytes`, except for the
+  // oldest.
+  void limit_large_requests(size_t bytes);
   ClientOptions& options();  // CONFIG SET changes limits in place
   TlsPolicy& tls();          // of this port and the other ports for clients
   uint16_t port() const;     // the port that it listens on

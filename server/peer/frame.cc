@@ -5,6 +5,8 @@
 
 #include <algorithm>
 #include <limits>
+#include <memory>
+#include <utility>
 
 #include "base/check.h"
 #include "base/wire.h"
@@ -20,12 +22,23 @@ constexpr size_t kChecksumAt = 8;
 static_assert(kChecksumAt + sizeof(uint64_t) == kFrameHeaderBytes);
 
 // Each read() gets at least kReadBytes of buffer. An input buffer that has grown beyond kKeptBytes
-// is freed once it is empty.
+// is freed once it is nearly empty.
 constexpr size_t kReadBytes = size_t{64} << 10;
 constexpr size_t kKeptBytes = size_t{4} << 20;
 
 uint64_t checksum(const char* header, std::string_view payload) {
   return XXH3_64bits_withSeed(payload.data(), payload.size(), load_fixed<uint64_t>(header));
+}
+
+uint64_t checksum(const char* header, std::span<const std::string_view> pieces) {
+  if (pieces.size() == 1) return checksum(header, pieces.front());
+  const std::unique_ptr<XXH3_state_t, decltype(&XXH3_freeState)> state(XXH3_createState(),
+                                                                       XXH3_freeState);
+  RAFTKV_CHECK(state != nullptr, "could not allocate the state of a checksum");
+  XXH3_64bits_reset_withSeed(state.get(), load_fixed<uint64_t>(header));
+  for (const std::string_view piece : pieces)
+    XXH3_64bits_update(state.get(), piece.data(), piece.size());
+  return XXH3_64bits_digest(state.get());
 }
 
 bool is_known_frame_type(uint8_t type) {
@@ -41,14 +54,19 @@ size_t begin_frame(std::string& out) {
 }
 
 void end_frame(std::string& out, size_t begin, FrameType type) {
-  const size_t length = out.size() - begin - kFrameHeaderBytes;
+  const std::string_view payload[] = {std::string_view(out).substr(begin + kFrameHeaderBytes)};
+  end_frame(out.data() + begin, payload, type);
+}
+
+void end_frame(char* header, std::span<const std::string_view> pieces, FrameType type) {
+  size_t length = 0;
+  for (const std::string_view piece : pieces) length += piece.size();
   RAFTKV_CHECK(length <= std::numeric_limits<uint32_t>::max(), "a frame's length exceeds 32 bits");
-  char* const header = out.data() + begin;
   store_fixed(header + kLengthAt, static_cast<uint32_t>(length));
   store_fixed(header + kTypeAt, static_cast<uint8_t>(type));
   store_fixed(header + kVersionAt, kFrameVersion);
   store_fixed(header + kZeroAt, uint16_t{0});
-  store_fixed(header + kChecksumAt, checksum(header, {header + kFrameHeaderBytes, length}));
+  store_fixed(header + kChecksumAt, checksum(header, pieces));
 }
 
 void append_frame(std::string& out, FrameType type, std::string_view payload) {
@@ -57,10 +75,16 @@ void append_frame(std::string& out, FrameType type, std::string_view payload) {
   end_frame(out, begin, type);
 }
 
+// The buffer of a large frame is freed before the frame's entry is written to the log, even if the
+// beginning of the next frame has arrived.
+void FrameReader::drop_returned_frame() {
+  if (returned_frame_bytes_ == 0) return;
+  input_.consume(std::exchange(returned_frame_bytes_, 0));
+  if (input_.capacity() > kKeptBytes && input_.size() <= kReadBytes) input_.shrink_to_fit();
+}
+
 std::span<char> FrameReader::space() {
-  input_.consume(returned_frame_bytes_);
-  returned_frame_bytes_ = 0;
-  if (input_.empty() && input_.capacity() > kKeptBytes) input_.reset();
+  drop_returned_frame();
   const size_t missing =
       expected_frame_bytes_ > input_.size() ? expected_frame_bytes_ - input_.size() : 0;
   return input_.prepare(input_.room_for(missing, kReadBytes));
@@ -89,8 +113,7 @@ Result<std::optional<size_t>> FrameReader::payload_length() const {
 }
 
 Result<std::optional<Frame>> FrameReader::next() {
-  input_.consume(returned_frame_bytes_);
-  returned_frame_bytes_ = 0;
+  drop_returned_frame();
   expected_frame_bytes_ = 0;
   const auto length = RAFTKV_TRY(payload_length());
   if (!length) return std::nullopt;

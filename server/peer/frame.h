@@ -59,6 +59,8 @@ struct Frame {
 //   type);
 size_t begin_frame(std::string& out);
 void end_frame(std::string& out, size_t begin, FrameType type);
+// Fills in the header at `header` for a payload that consists of `pieces`.
+void end_frame(char* header, std::span<const std::string_view> pieces, FrameType type);
 void append_frame(std::string& out, FrameType type, std::string_view payload);
 
 // Splits a byte stream into frames. The input is not trusted: type, version and length are checked
@@ -84,6 +86,7 @@ class FrameReader {
   // Validates the header of the first buffered frame and returns its payload length; nullopt while
   // the header is incomplete.
   Result<std::optional<size_t>> payload_length() const;
+  void drop_returned_frame();
 
   size_t payload_bytes_max_;
   ByteBuffer input_;

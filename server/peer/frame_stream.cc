@@ -1,5 +1,7 @@
 #include "server/peer/frame_stream.h"
 
+#include <absl/container/inlined_vector.h>
+
 #include <utility>
 
 #include "base/check.h"
@@ -99,14 +101,45 @@ void FrameStream::on_received(size_t bytes) {
 
 // --- output -----------------------------------------------------------------------------------
 
-std::string& FrameStream::open_chunk() {
-  if (pending_.empty() || pending_.back().size() >= kChunkBytes) pending_.emplace_back();
+void FrameStream::Chunk::for_each_piece(size_t begin, const auto& visit) const {
+  const std::string_view all = text;
+  for (const auto& [offset, payload] : shared) {
+    if (offset <= begin) continue;
+    visit(all.substr(begin, offset - begin));
+    visit(std::string_view(*payload));
+    begin = offset;
+  }
+  if (begin < all.size()) visit(all.substr(begin));
+}
+
+FrameStream::Chunk& FrameStream::open_chunk() {
+  if (pending_.empty() || pending_.back().text.size() >= kChunkBytes) pending_.emplace_back();
   return pending_.back();
 }
 
+bool FrameStream::send_message(const raft::Message& message, size_t payload_bytes_max) {
+  Chunk& chunk = open_chunk();
+  const size_t shared_before = chunk.shared.size();
+  const size_t begin = begin_frame(chunk.text);
+  raft::encode_message(message, chunk.text, &chunk.shared);
+  absl::InlinedVector<std::string_view, 4> pieces;
+  size_t bytes = 0;
+  chunk.for_each_piece(begin + kFrameHeaderBytes, [&](std::string_view piece) {
+    pieces.push_back(piece);
+    bytes += piece.size();
+  });
+  if (bytes > payload_bytes_max) {
+    chunk.text.resize(begin);
+    chunk.shared.resize(shared_before);
+    return false;
+  }
+  end_frame(chunk.text.data() + begin, pieces, FrameType::kRaft);
+  pending_bytes_ += kFrameHeaderBytes + bytes;
+  return true;
+}
+
 void FrameStream::send(FrameType type, std::string_view payload) {
-  std::string& chunk = open_chunk();
-  append_frame(chunk, type, payload);
+  append_frame(open_chunk().text, type, payload);
   pending_bytes_ += kFrameHeaderBytes + payload.size();
 }
 
@@ -114,7 +147,10 @@ void FrameStream::write_pending() {
   if (!sending_.empty() || is_closing()) return;
   std::vector<ByteStream::Piece> pieces;
   pieces.reserve(pending_.size());
-  for (const std::string& chunk : pending_) pieces.push_back(ByteStream::piece(chunk));
+  const auto add = [&pieces](std::string_view piece) {
+    pieces.push_back(ByteStream::piece(piece));
+  };
+  for (const Chunk& chunk : pending_) chunk.for_each_piece(0, add);
   const int taken = stream_.try_write(pieces);
   if (taken < 0) return fail(taken);
   written_ += pending_bytes_;
@@ -133,10 +169,11 @@ void FrameStream::write_pending() {
 // Empties the output queue, but keeps its first buffer for reuse unless that is very large.
 void FrameStream::recycle() {
   pending_.resize(1);
-  if (pending_.front().capacity() > kKeptChunkBytes) {
+  if (pending_.front().text.capacity() > kKeptChunkBytes) {
     pending_.clear();
   } else {
-    pending_.front().clear();
+    pending_.front().text.clear();
+    pending_.front().shared.clear();
   }
 }
 

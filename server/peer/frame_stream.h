@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "base/error.h"
+#include "raft/codec.h"
 #include "server/net/byte_stream.h"
 #include "server/peer/frame.h"
 
@@ -60,7 +61,7 @@ class FrameStream final : private ByteStream::Owner {
   // if it is longer than `payload_bytes_max`.
   template <typename Encode>
   bool send_encoded(FrameType type, size_t payload_bytes_max, Encode&& encode) {
-    std::string& chunk = open_chunk();
+    std::string& chunk = open_chunk().text;
     const size_t begin = begin_frame(chunk);
     encode(chunk);
     if (chunk.size() - begin - kFrameHeaderBytes > payload_bytes_max) {
@@ -71,6 +72,8 @@ class FrameStream final : private ByteStream::Owner {
     pending_bytes_ += chunk.size() - begin;
     return true;
   }
+  // Like send_encoded(), for a frame of type kRaft. Large entries are sent without being copied.
+  bool send_message(const raft::Message& message, size_t payload_bytes_max);
   void flush() {
     if (pending_bytes_ != 0) write_pending();
   }
@@ -107,6 +110,15 @@ class FrameStream final : private ByteStream::Owner {
   std::string channel() const { return has_tls() ? stream_.tls()->channel_binding() : ""; }
 
  private:
+  // Consecutive frames. Small ones share the text, so that a write needs few iovecs.
+  struct Chunk {
+    std::string text;
+    std::vector<raft::SharedPayload> shared;
+
+    // Calls visit(piece) for the bytes from offset `begin` of the text on.
+    void for_each_piece(size_t begin, const auto& visit) const;
+  };
+
   void on_connected(int status) override;
   void on_input_waiting() override;
   std::span<char> space() override { return reader_.space(); }
@@ -119,7 +131,7 @@ class FrameStream final : private ByteStream::Owner {
   void fail(int status);
   void start_reading();
   void finish_ending();
-  std::string& open_chunk();
+  Chunk& open_chunk();
   void write_pending();
   void recycle();
 
@@ -128,15 +140,14 @@ class FrameStream final : private ByteStream::Owner {
   ByteStream stream_;
   std::unique_ptr<tls::Stream> tls_stream_;  // until TCP is connected
   FrameReader reader_;
-  // Frames queued for flush(). Small frames share a string, so that the write needs few iovecs.
-  std::vector<std::string> pending_;
+  std::vector<Chunk> pending_;  // queued for flush()
   size_t pending_bytes_ = 0;
   uint64_t written_ = 0;  // bytes that left pending_
   uint64_t received_ = 0;
   uint64_t received_ms_ = 0;
-  std::vector<std::string> sending_;  // chunks that the socket had no room for
-  bool closing_after_send_ = false;   // close_after_sending() was called
-  size_t discard_bytes_left_ = 0;     // while closing_after_send_
+  std::vector<Chunk> sending_;       // chunks that the socket had no room for
+  bool closing_after_send_ = false;  // close_after_sending() was called
+  size_t discard_bytes_left_ = 0;    // while closing_after_send_
   std::string reason_;
   int error_ = 0;
 };

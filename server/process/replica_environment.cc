@@ -137,6 +137,11 @@ void ReplicaEnvironment::command_timed_out(const ClientState& client) {
                              acl::Audit::client_label(client)));
 }
 
+void ReplicaEnvironment::refused_for_size(const ClientState& client, std::string_view error) {
+  LOG_EVERY_T(WARNING, 1) << "a command from client " << acl::Audit::client_label(client)
+                          << " was too large: " << error;
+}
+
 void ReplicaEnvironment::log_clock_reset(int64_t forward_ms) {
   events_.report(Severity::kWarning, "data",
                  fmt::format("Adjusting the cluster's time by {:+.1f} s to match the voters' "

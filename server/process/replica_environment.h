@@ -97,6 +97,7 @@ class ReplicaEnvironment final : public ReplicaPorts, public ReplicaEvents {
   void messages_lost(const std::string& from, size_t subscribers) override;
   void memory_limit_changed(raft::NodeId member, uint64_t bytes) override;
   void command_timed_out(const ClientState& client) override;
+  void refused_for_size(const ClientState& client, std::string_view error) override;
   void log_clock_reset(int64_t forward_ms) override;
   void log_change_rule_warning(const std::string& what) override;
   void log_script_message(int level, std::string_view text) override;

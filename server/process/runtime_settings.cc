@@ -12,6 +12,7 @@
 #include <utility>
 
 #include <filesystem>
+#include "base/heap.h"
 #include "server/auth/user_files.h"
 #include "server/command/core/local_text.h"
 #include "server/process/startup/declared_settings.h"
@@ -138,7 +139,11 @@ std::vector<Setting> RuntimeSettings::matching(const SettingFilter& wanted) cons
     if (spec.kind == SettingSpec::Kind::kSecret) continue;  // requirepass is added below, masked
     for (const std::string_view name : {spec.config_name(), spec.redis_alias}) {
       if (name.empty() || !wanted(name)) continue;
-      settings.push_back({std::string(name), setting_text(spec, current_value(spec, config_)),
+      // The replica derives the default of this setting while it runs.
+      const SettingValue value = name == "max_entry_bytes"
+                                     ? uint64_t{replica_->options().command_bytes_max}
+                                     : current_value(spec, config_);
+      settings.push_back({std::string(name), setting_text(spec, value),
                           spec.change == SettingSpec::Change::kAtOnce});
     }
   }
@@ -229,7 +234,7 @@ Config RuntimeSettings::exchange_config(Config config) {
 void RuntimeSettings::apply_settings() {
   client_ports_.listener().options() = config_.clients;
   replica_->observers().tracking().set_keys_max(config_.clients.tracked_keys_max);
-  replica_->memory().limits().set_own(config_.replica.maxmemory);
+  if (config_.replica.maxmemory != replica_->memory().limits().own()) apply_maxmemory();
   replica_->state().timing().configure(config_.replica.timing);
   replica_->set_client_limits(
       {.busy_reply_ms = config_.replica.busy_reply_ms,
@@ -239,6 +244,22 @@ void RuntimeSettings::apply_settings() {
   persistence_.flushes().set_keep_us(config_.flush_keep_us);
   replica_->access().denials().set_length_max(config_.acl_log_length);
   apply_log_level();
+}
+
+void RuntimeSettings::apply_maxmemory() {
+  const ReplicaOptions& options = config_.replica;
+  MemoryLimits& limits = replica_->memory().limits();
+  limits.set_own(options.maxmemory);
+  const MemoryPlan& plan = limits.own_plan();
+  heap::set_limit(options.usable_memory, plan.heap_max);
+  // A burst of requests must not cause an emergency. Their values and log entries need memory, too.
+  const uint64_t occupied = std::min(options.maxmemory, plan.safe_maxmemory) + plan.process_bytes;
+  const uint64_t free = plan.heap_max - std::min(plan.heap_max, occupied);
+  client_ports_.listener().limit_large_requests(config_.given.has("maxmemory_clients") ? SIZE_MAX
+                                                                                       : free / 3);
+  const std::string warning = maxmemory_warning(options.usable_memory, options.maxmemory);
+  LOG_IF(WARNING, !warning.empty())
+      << warning << ". Lower maxmemory or add memory, or the kernel may kill this node";
 }
 
 // glog's own flags apply until the setting differs from its default.

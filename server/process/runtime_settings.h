@@ -44,6 +44,10 @@ class RuntimeSettings final : public Settings {
   Result<std::string> read_acl_file() const override;
   Result<> write_acl_file(std::string_view text) override;
 
+  // Adapts the limits that follow from maxmemory, and warns if it is too high. Call this once when
+  // the replica has started.
+  void apply_maxmemory();
+
  private:
   Config exchange_config(Config config);
   void apply_settings();

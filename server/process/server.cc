@@ -170,6 +170,7 @@ Result<> Server::open_data() {
   }
   RAFTKV_TRY(start_replica());
   enrollment_.start(bootstrap_.import_digest());
+  settings_.apply_maxmemory();
   sample_at_start();
   persistence_.start();
   peers_.refresh_member_addresses();

@@ -6,7 +6,6 @@
 #include <fstream>
 #include <utility>
 
-#include "base/heap.h"
 #include "base/machine_id.h"
 #include "server/command/info/process_memory.h"
 #include "server/net/fd_limit.h"
@@ -21,7 +20,6 @@ namespace raftkv::server {
 // Collects the values that do not change. The data directory must be open.
 void Server::sample_at_start() {
   process_.usable_bytes = usable_memory();
-  heap::set_limit(process_.usable_bytes);
   // Containers share the kernel of their machine, so this id is the same in all of them.
   process_.machine = machine_id();
   struct stat file{};

@@ -15,7 +15,7 @@ Replica::Replica(ReplicaOptions options, const raft::RecoveredState& recovered,
       consensus_(options_, recovered, reader, ports),
       state_(options_.hash_seed, stats, options_.precise_clock_ns),
       clock_sync_(consensus_, state_),
-      memory_(state_, ports, options_.maxmemory),
+      memory_(state_, ports, options_),
       defragmenter_(state_.databases(), memory_, ports),
       dataset_(consensus_, state_, memory_, poison_vote_, snapshots, recovered),
       members_(consensus_, memory_.limits(), recovered),
@@ -87,6 +87,12 @@ void Replica::on_side_message(const SharedCore::ReceivedSideMessage& arrived) {
       if (const auto limit = MemoryLimits::decode(message);
           limit && members_.find(from) != nullptr) {
         memory_.limits().learn(from, *limit);
+      }
+      return;
+    case SideMessageType::kMemorySize:
+      if (const auto size = MemoryLimits::decode_size(message);
+          size && members_.find(from) != nullptr) {
+        memory_.limits().learn_size(from, *size);
       }
       return;
     case SideMessageType::kPoisonWaiting:

@@ -1,5 +1,7 @@
 #include "server/replica/replica_views.h"
 
+#include <algorithm>
+
 #include "server/stats/shard_status.h"
 
 namespace raftkv::server {
@@ -8,9 +10,15 @@ MemoryStats ReplicaDatasetView::memory() const {
   const MemoryBudget& memory = replica_->memory();
   return {.counted = memory.used(),
           .smallest_maxmemory = memory.limits().smallest(),
+          .counted_peak = std::max(memory.used_peak(), memory.used()),
+          .receipts = replica_->state().once().receipt_bytes(),
+          .ceiling = memory.ceiling(),
+          .safe_maxmemory = memory.limits().own_plan().safe_maxmemory,
+          .can_evict = replica_->executor().evictions().has_candidates(),
           .retained = memory.retained(),
           .excess_reply_bytes = memory.excess_reply_bytes(replica_->is_leader()),
           .replies_over_budget = memory.replies_over_budget(),
+          .commands_wait = memory.reserved() != 0,
           .defragmenting = replica_->defragmenter().running(),
           .defragmented_bytes = replica_->defragmenter().moved_bytes()};
 }

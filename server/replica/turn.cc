@@ -91,6 +91,8 @@ bool Replica::react_to_commits() {
 // only while the dataset has no uncommitted changes.
 bool Replica::run_maintenance() {
   versions_.advance();
+  memory_.record_peak();
+  if (options_.derives_entry_limit) options_.command_bytes_max = memory_.default_entry_bytes();
   synchronize_clock();
   return work_in_background();
 }
@@ -245,8 +247,10 @@ void Replica::resume_waiting() {
   if (!replication_waits_.empty()) {
     for (Waiter* waiter : end_replication_waits()) waiter->resume();
   }
-  if (turn_waits_.empty()) return;
-  for (Waiter* waiter : turn_waits_.take_ready()) waiter->resume();
+  if (!turn_waits_.empty()) {
+    for (Waiter* waiter : turn_waits_.take_ready()) waiter->resume();
+  }
+  memory_.set_reserved(turn_waits_.awaited_bytes());
 }
 
 std::vector<Waiter*> Replica::end_replication_waits() {

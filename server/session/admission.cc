@@ -35,11 +35,11 @@ bool may_use_disk_reserve(const CommandSpec& spec) {
          (spec.concerns_shards() && spec.operation != StateOperation::kImportSlots);
 }
 
-std::string request_too_large_error(size_t bytes, size_t limit) {
+std::string request_too_large_error(const Replica& replica, size_t bytes) {
   return fmt::format(
-      "ERR the command is {} bytes long, which exceeds {}={}; send smaller values "
-      "or increase the limit on every node",
-      bytes, kEntryTooLargeMarker, limit);
+      "ERR the command is {} bytes long, which exceeds {}={}; send smaller values, or {}", bytes,
+      kEntryTooLargeMarker, replica.options().command_bytes_max,
+      replica.memory().advice_for_entry(bytes));
 }
 
 bool in_transaction(const ClientState& client) {
@@ -166,7 +166,9 @@ Verdict Admission::admit(const ClientState& client, Args args) const {
     verdict.error = kImportDiskError;
   } else if (bytes > replica_.options().command_bytes_max +
                          (spec.operation == StateOperation::kApplyImport ? kImportSlackBytes : 0)) {
-    verdict.error = request_too_large_error(bytes, replica_.options().command_bytes_max);
+    verdict.error = request_too_large_error(replica_, bytes);
+    if (spec.operation != StateOperation::kApplyImport)
+      replica_.executor().report_refusal_for_size(client, verdict.error);
   }
   return verdict;
 }

@@ -26,6 +26,16 @@ Execution CommandWait::begin(WaitReason reason, size_t followers, uint64_t deadl
   return Execution::kWait;
 }
 
+bool CommandWait::begin_for_memory(uint64_t command, const Item& item) {
+  const bool was_first = memory_.is_for(command);
+  if (!memory_.renew(command, item, replica_.memory())) return false;
+  end();
+  reason_ = WaitReason::kMemory;
+  TurnWaits& waits = replica_.turn_waits();
+  was_first ? waits.add_first(this, reason_) : waits.add(this, reason_);
+  return true;
+}
+
 void CommandWait::unregister() {
   if (for_replication()) {
     replica_.replication_waits().remove(this);
@@ -70,6 +80,8 @@ bool CommandWait::can_resume() {
       return !admission.expects_handoff();
     case WaitReason::kSuccessor:
       return !replica_.consensus().awaits_successor() && !admission.awaits_own_election(client_);
+    case WaitReason::kMemory:
+      return memory_.is_due(replica_.memory(), now_us);
     case WaitReason::kPause:
       return !replica_.pause().holds_all(now_us);
     case WaitReason::kWritePause:
@@ -79,6 +91,9 @@ bool CommandWait::can_resume() {
 }
 
 uint64_t CommandWait::deadline_us() const {
+  // Replies free their memory when they are sent, which happens after the turn.
+  constexpr uint64_t kMemoryPollUs = 1000;
+  if (reason_ == WaitReason::kMemory) return replica_.monotonic_us() + kMemoryPollUs;
   if (reason_ == WaitReason::kReadIndex) return read_index_.deadline_us();
   return for_operation() ? operation_->deadline_us() : UINT64_MAX;
 }

@@ -9,6 +9,7 @@
 #include "server/command/core/client_state.h"
 #include "server/command/core/session_commands.h"
 #include "server/replica/observers/turn_waits.h"
+#include "server/session/memory_request.h"
 #include "server/session/pending_operation.h"
 #include "server/session/read_index_request.h"
 #include "server/session/reply_queue.h"
@@ -33,6 +34,11 @@ class CommandWait final : private Waiter {
   // For WAIT and WAITAOF: waits until `followers` followers (0: this node) have synced the
   // connection's last write, or the monotonic clock reaches `deadline_us`.
   Execution begin(WaitReason reason, size_t followers, uint64_t deadline_us);
+  // For kMemory, when the ceiling has stopped the item of the command with this number
+  // (ClientState::commands). False if waiting would not help.
+  bool begin_for_memory(uint64_t command, const Item& item);
+  // True if the next command has waited for memory, and may now use what was reserved for it.
+  bool has_waited_for_memory() const { return memory_.is_for(client_.commands); }
   // Ends the wait, if there is one, without may_resume(). Call this before the object is destroyed.
   void end() {
     if (reason_ != WaitReason::kNone) unregister();
@@ -53,6 +59,7 @@ class CommandWait final : private Waiter {
   bool can_resume() override;
   void resume() override;
   uint64_t deadline_us() const override;
+  size_t awaited_bytes() const override { return memory_.bytes(); }
 
   void unregister();
 
@@ -62,6 +69,7 @@ class CommandWait final : private Waiter {
   const ReadIndexRequest& read_index_;
   PendingOperation* operation_ = nullptr;  // valid while for_operation()
   WaitReason reason_ = WaitReason::kNone;
+  MemoryRequest memory_;
 };
 
 }  // namespace raftkv::server

@@ -60,16 +60,17 @@ Execution DataCommands::run(const Verdict& verdict, Args args) {
   }
   const bool writes =
       script ? (verdict.needs & kNeedsDisk) != 0 : spec.is_write() && !only_reads(spec, args);
-  const auto view = view_for(verdict.route, writes);
+  auto view = view_for(verdict.route, writes);
   if (!view && view.error() == WaitReason::kReadIndex) return run_after_barrier(spec, args);
   if (!view) return context_.wait.begin(view.error());
+  view->yields_memory = context_.yields_memory();
   context_.begin_command(&spec);
   if (script) return run_script(*view, spec, args);
   context_.replica.executor().execute(
       context_.requester, *view,
       [&](Item& item) { run_in_item(item, spec, args, context_.tracked); },
       [&](Item& item, const Outcome& outcome) { answer(item, outcome, spec, args); });
-  return deferred() ? Execution::kWait : Execution::kDone;
+  return execution();
 }
 
 void DataCommands::run_in_item(Item& item, const CommandSpec& spec, Args args, bool tracked) {
@@ -95,6 +96,7 @@ void DataCommands::answer(Item& item, const Outcome& outcome, const CommandSpec&
       context_.replica.gates().is_open(outcome.gate) ? 0 : command_slot(spec, args);
   if (!item.stopped()) return context_.replies.add(item.reply(), outcome, slot);
   if (context_.restarts_script) return;
+  if (context_.await_memory(item, spec)) return;
   context_.replies.add_error(transient_error(spec, item.error()), outcome, slot);
 }
 
@@ -106,13 +108,14 @@ void DataCommands::answer(Item& item, const Outcome& outcome, const CommandSpec&
 Execution DataCommands::run_after_barrier(const CommandSpec& spec, Args args) {
   Replica& replica = context_.replica;
   const uint64_t now_us = replica.monotonic_us();
-  const std::optional<View> view = context_.read_index.request_view(replica, context_.client);
+  std::optional<View> view = context_.read_index.request_view(replica, context_.client);
   if (!view) {
     if (now_us < context_.read_index.deadline_us())
       return context_.wait.begin(WaitReason::kReadIndex);
     context_.read_index.stop_awaiting_log_time();
     return context_.refuse(replica.leadership().redirect(command_slot(spec, args)), &spec);
   }
+  view->yields_memory = context_.yields_memory();
   if (spec.runs_script()) {
     context_.begin_command(&spec);
     return run_script(*view, spec, args);
@@ -130,7 +133,7 @@ Execution DataCommands::run_after_barrier(const CommandSpec& spec, Args args) {
         context_.begin_command(&spec);
         answer(item, outcome, spec, args);
       });
-  if (!unsettled) return deferred() ? Execution::kWait : Execution::kDone;
+  if (!unsettled) return execution();
   context_.read_index.await_log_time(replica, now_us);
   return context_.wait.begin(WaitReason::kReadIndex);
 }
@@ -172,12 +175,13 @@ Execution DataCommands::run_scripts(const View& view, std::function<void(Item&)>
   Executor& executor = context_.replica.executor();
   if (executor.execute_scripts(context_.requester, view, std::move(run_item),
                                std::move(answer_item))) {
-    return Execution::kDone;
+    return execution();
   }
   deferred_ = DeferredState::kRunning;
   // As in Redis, a script goes on if its client disconnects. `session` keeps this object alive.
   executor.after_scripts([this, session = session_] {
     if (context_.replies.closed()) return session->stop_listening();
+    if (context_.awaits_memory()) return end_deferred();
     on_answered();
   });
   return Execution::kWait;

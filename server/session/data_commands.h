@@ -38,6 +38,11 @@ class DataCommands {
   Execution run_scripts(const View& view, std::function<void(Item&)> run_item,
                         Executor::Answer answer_item);
 
+  // The result for a command whose item has run.
+  Execution execution() const {
+    return deferred() || context_.awaits_memory() ? Execution::kWait : Execution::kDone;
+  }
+
   // --- a deferred command is blocked, or its script is paused, so a later turn answers it
 
   // True from when a command blocks, or its script pauses, until end_deferred().

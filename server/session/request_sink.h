@@ -28,6 +28,9 @@ class SessionOwner {
   virtual bool reserve(size_t /*bytes*/) { return true; }
   // How many bytes a command may allocate for this client now. SIZE_MAX: no limit.
   virtual size_t memory_allowance() const { return SIZE_MAX; }
+  // True if clients that hold memory for too long are disconnected. Only then may a command wait
+  // for that memory, because otherwise one client could stop all others.
+  virtual bool enforces_deadlines() const { return false; }
 };
 
 class RequestSink {
@@ -53,6 +56,8 @@ class RequestSink {
   // True if the command for which execute() returned kWait may wait forever, as WAIT can. The
   // connection must notice if the client disconnects in the meantime.
   virtual bool may_wait_forever() const { return false; }
+  // True if that command waits until the replies of this or other clients have been sent.
+  virtual bool awaits_memory() const { return false; }
   // True if the client waits for an element that others write (BLPOP). If it disconnects, it must
   // not get one, or the element would be lost.
   virtual bool awaits_element() const { return false; }

@@ -55,6 +55,30 @@ bool SessionContext::tracks_next_command() const {
   return !options.opt_out || !client.caching_requested;
 }
 
+bool SessionContext::yields_memory() const {
+  return replica.memory().reserved() != 0 && !wait.has_waited_for_memory();
+}
+
+bool SessionContext::await_memory(const Item& item, const CommandSpec& spec) {
+  if (item.exceeded_allowance() == 0 || replies.closed() || !replies.owner().enforces_deadlines() ||
+      !wait.begin_for_memory(client.commands - 1, item)) {
+    return false;
+  }
+  // Reverts begin_command().
+  if (client.reply_mode == ReplyMode::kSkipThis) client.reply_mode = ReplyMode::kSkipNext;
+  if (client.tracker != nullptr && !multi.active()) {
+    const TrackingOptions& options = client.tracker->options;
+    client.caching_requested = tracked ? options.opt_in : options.opt_out;
+  }
+  shown_to_monitors = true;
+  --client.commands;
+  uint64_t& processed = replica.stats().commands_processed;
+  if (processed > 0) --processed;  // CONFIG RESETSTAT may have come while a script was paused
+  replica.counter().uncount_failed_call(spec);
+  ++replica.stats().memory_waits;
+  return true;
+}
+
 Execution SessionContext::refuse(std::string_view error, const CommandSpec* spec) {
   if (client.standalone && is_redirect(error)) return close_unanswered();
   begin_command(spec);

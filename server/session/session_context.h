@@ -45,6 +45,13 @@ struct SessionContext {
   // CLIENT TRACKING: true if the client may cache what the next command reads.
   bool tracks_next_command() const;
 
+  // The value of View::yields_memory for the next command, if that command can be repeated.
+  bool yields_memory() const;
+  // Call this instead of answering a command whose item was stopped. True if the command now waits
+  // for memory: then it counts as not begun, and the caller returns Execution::kWait.
+  bool await_memory(const Item& item, const CommandSpec& spec);
+  bool awaits_memory() const { return wait.reason() == WaitReason::kMemory; }
+
   // These return Execution::kDone. An error has neither '-' nor CRLF.
   // Begins and answers a command that may not run. An open transaction will fail.
   Execution refuse(std::string_view error, const CommandSpec* spec);

@@ -349,7 +349,7 @@ void SidecarLink::check_replayed(std::string_view reply) {
 
 size_t SidecarLink::receipt_bytes_max() const {
   return std::min<size_t>(context_.replica.state().once().bytes_max(),
-                          context_.replica.memory().table_bytes_max());
+                          context_.replica.memory().receipt_bytes_max());
 }
 
 // When memory is short, each connection has one write in flight at a time.

@@ -17,6 +17,12 @@ bool waits_for_replies(const CommandSpec& spec) {
   return !spec.is_data() && !(spec.flags & kOvertakes) && !is_publish(spec);
 }
 
+// True if the command may have effects that a rollback does not undo, so that its transaction must
+// not run twice.
+bool has_lasting_effects(const CommandSpec& spec) {
+  return waits_for_replies(spec) || (spec.flags & kAllowBusy) != 0;
+}
+
 // True if the command may change what restore_connection() restores.
 bool changes_connection(const CommandSpec& spec) {
   return spec.local != nullptr && !spec.is_data() &&
@@ -162,6 +168,7 @@ Execution Transaction::exec(const CommandSpec& spec, Args args) {
   }
   if (!view) return context_.wait.begin(view.error());
 
+  view->yields_memory = context_.yields_memory() && !queued.any(has_lasting_effects);
   context_.begin_session_command(spec);
   queued.set_exec_name(args[0]);
   if (queued.any(changes_connection))
@@ -173,7 +180,7 @@ Execution Transaction::exec(const CommandSpec& spec, Args args) {
   };
   if ((needs & kNeedsScripts) != 0) return data_commands_.run_scripts(*view, run, answer);
   replica.executor().execute(context_.requester, *view, run, answer);
-  return Execution::kDone;
+  return data_commands_.execution();
 }
 
 void Transaction::run_queued(Item& item, Args exec) {
@@ -183,7 +190,8 @@ void Transaction::run_queued(Item& item, Args exec) {
       watches_.broken() ||
       watches_.any_key_gone([&item](const DatabaseKeyView& key) { return item.exists(key); });
   if (!watches_.empty()) item.depend_on(0);
-  clear_watches();
+  // A transaction that may have to wait for memory keeps its watches until it is answered.
+  if (watches_.empty() || queued.any(has_lasting_effects)) clear_watches();
   if (aborts || !conditions_hold(item, exec)) {
     item.depend_on_all();
     return reply.null_array();
@@ -231,8 +239,6 @@ void Transaction::run_step(Item& item, const CommandSpec& spec, Args args) {
 
 // A transaction that does not take effect must not have changed the connection either.
 void Transaction::answer_exec(Item& item, const Outcome& outcome, const CommandSpec& spec) {
-  const std::string_view args[] = {context_.multi.exec_name()};
-  show_exec_to_monitors(spec, args);
   const std::shared_ptr<ClientState> before = std::move(client_before_exec_);
   const auto restore = [this, before,
                         subscribes = before && context_.multi.any(changes_subscriptions)] {
@@ -244,6 +250,12 @@ void Transaction::answer_exec(Item& item, const Outcome& outcome, const CommandS
   if (item.stopped()) {
     if (before != nullptr) restore();
     ++context_.replica.counter().of(spec).failed;
+    if (!context_.multi.any(has_lasting_effects) && context_.await_memory(item, spec)) return;
+  }
+  clear_watches();
+  const std::string_view args[] = {context_.multi.exec_name()};
+  show_exec_to_monitors(spec, args);
+  if (item.stopped()) {
     const std::string& error = item.error();
     context_.replies.add_error(is_redirect(error) ? error : exec_abort(error), outcome,
                                context_.multi.slot());

@@ -15,6 +15,7 @@
 #include "server/command/cluster/member_context.h"
 #include "server/lua/interpreter.h"
 #include "server/net/loopback_name.h"
+#include "server/replica/memory/memory_plan.h"
 #include "server/settings/machine_memory.h"
 #include "server/settings/name_settings.h"
 #include "server/settings/setting_table.h"
@@ -227,14 +228,19 @@ std::optional<std::string> shard_id_error(const std::string& id) {
          "list'; it is required only with --join";
 }
 
-// The default of script_memory: an eighth of the usable memory, at most 128 MiB. A script, the
-// reply of a command that it calls and its own reply may each be this large, and must fit beside
-// the data (40 % by default). The longest step that can't pause grows with this size, too: see
-// "Scripts" in docs/internals/scripts-and-sessions.md.
-size_t default_script_memory() {
-  constexpr uint64_t kShare = 8;
-  return std::clamp<uint64_t>(usable_memory() / kShare / kMiB * kMiB, lua::kMemoryBytesMin,
-                              128 * kMiB);
+void fit_to_memory(Config& config) {
+  ReplicaOptions& replica = config.replica;
+  replica.usable_memory = usable_memory();
+  const MemoryPlan plan = plan_memory(replica.usable_memory);
+  if (replica.script_memory_bytes == 0) replica.script_memory_bytes = plan.script_bytes;
+  replica.snapshots.job.backlog_bytes_max /= plan.buffer_divisor;
+  replica.raft.uncommitted_bytes_max /= plan.buffer_divisor;
+  replica.raft.inflight_bytes_max /= plan.buffer_divisor;
+  config.peer_queue_bytes_max /= plan.buffer_divisor;
+  replica.derives_entry_limit = !config.given.has("max_entry_bytes");
+  const size_t entry_bytes =
+      replica.derives_entry_limit ? plan.entry_bytes : replica.command_bytes_max;
+  config.clients.request_bytes_min = entry_bytes + entry_bytes / 2;
 }
 
 // The default of io_threads leaves half of the cores to the log, snapshots and the kernel. For
@@ -257,21 +263,15 @@ void derive_options(Config& config) {
   replica.hash_seed = draw();
   // An entry may have to wait for a follower's current sync before its own begins.
   replica.commit_stall_us = replica.raft.timeout_with_syncs_us(2);
-  if (replica.script_memory_bytes == 0) replica.script_memory_bytes = default_script_memory();
   if (replica.cluster_version_max == 0 ||
       replica.cluster_version_max > data::newest_cluster_version()) {
     replica.cluster_version_max = data::newest_cluster_version();
   }
-  const uint64_t divisor = small_machine_divisor(usable_memory());
-  replica.snapshots.job.backlog_bytes_max /= divisor;
-  replica.raft.uncommitted_bytes_max /= divisor;
-  replica.raft.inflight_bytes_max /= divisor;
-  config.peer_queue_bytes_max /= divisor;
+  fit_to_memory(config);
   SnapshotLimits& snapshots = replica.snapshots.limits;
   snapshots.first_log_bytes = per_node_offset(config.node_id, snapshots.log_bytes);
   replica.unread_push_bytes_max = config.clients.output_limits.pubsub->hard_bytes;
   replica.backlog_bytes_max = config.clients.output_limits.replica->hard_bytes;
-  config.clients.request_bytes_min = replica.command_bytes_max + replica.command_bytes_max / 2;
   choose_io_threads(config.clients);
   config.clients.listens = !config.redis.only_standalone;
   config.clients.listen_host = config.listen_host;

@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "base/text/closest_word.h"
+#include "server/replica/memory/memory_plan.h"
 #include "server/replica/state/shared_settings.h"
 #include "server/settings/machine_memory.h"
 #include "server/settings/settings_file.h"
@@ -313,7 +314,7 @@ std::string GivenSettings::text(const SettingSpec& spec) const {
   if (line != lines_.end()) return line->second.value;
   if (!spec.scales_down) return std::string(spec.default_value);
   const uint64_t bytes = std::get<uint64_t>(*parse_setting(spec, spec.default_value));
-  return std::to_string(bytes / small_machine_divisor(usable_memory()));
+  return std::to_string(bytes / plan_memory(usable_memory()).buffer_divisor);
 }
 
 std::string GivenSettings::with_location(const ConfigError& error) const {

@@ -10,15 +10,6 @@ namespace raftkv::server {
 // The smallest of the machine's memory, the process's cgroup limits, and `ulimit -v`.
 uint64_t usable_memory();
 
-// Returns the factor by which the log's buffers are scaled down on a small machine: 1, 2, 4 or 8.
-// The thresholds lie between common machine sizes, so that similar nodes get the same settings.
-constexpr uint64_t small_machine_divisor(uint64_t usable_bytes) {
-  constexpr uint64_t kFullBytes = uint64_t{3} << 30;
-  uint64_t divisor = 1;
-  while (divisor < 8 && usable_bytes < kFullBytes / divisor) divisor *= 2;
-  return divisor;
-}
-
 // Returns the process's cgroup (v1 or v2) memory limit in bytes; UINT64_MAX: none. `root` is the
 // folder that has /proc and /sys.
 uint64_t control_group_limit(const std::string& root = "");

@@ -452,10 +452,13 @@ constexpr SettingSpec kSettingSpecs[] = {
      .min = kKiB,
      .max = kEntryBytesMax,
      .field = FIELD(replica.command_bytes_max),
-     .meaning = "The maximum size of a command, a transaction, or the writes of a script. Anything "
-                "larger is rejected with an error. If you store very large values (tens of MiB) on "
-                "slow machines, also increase `--election_timeout_ms`. Otherwise, writing such a "
-                "value may trigger an election."},
+     .meaning =
+         "The maximum size of a command, a transaction, or the writes of a script. Anything "
+         "larger is rejected with an error. From cluster version 5 on, the default is reduced "
+         "only as far as the memory of the smallest member requires; `CONFIG GET` shows the "
+         "limit in force. If you store very large values (tens of MiB) on "
+         "slow machines, also increase `--election_timeout_ms`. Otherwise, writing such a "
+         "value may trigger an election."},
     {.name = "commit_delay_us",
      .default_value = "1000",
      .unit = "µs",
@@ -532,7 +535,8 @@ constexpr SettingSpec kSettingSpecs[] = {
                 "usage exceeds 1.25 times this limit when the command finishes, or reaches the "
                 "hard memory limit while it is running. Specify a size such as `512mb` or `4gb`, "
                 "or a percentage of the memory available to the process (the machine's memory, or "
-                "a lower cgroup or `ulimit -v` limit). 0: no limit. If the nodes have different "
+                "a lower cgroup or `ulimit -v` limit). A cache can use 70%. 0: no limit. If the "
+                "nodes have different "
                 "values, the lowest value applies to all of them."},
     {.name = "databases",
      .default_value = "16",

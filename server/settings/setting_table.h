@@ -50,8 +50,8 @@ struct SettingSpec {
 
   std::string_view name;
   Kind kind = Kind::kNumber;
-  std::string_view default_value;             // the default
-  bool scales_down = false;                   // the default is divided by small_machine_divisor()
+  std::string_view default_value;  // the default
+  bool scales_down = false;        // the default is divided by MemoryPlan::buffer_divisor
   std::string_view default_description = {};  // for docs and --help, if no default_value
   std::string_view unit = {};
   uint64_t min = 0;

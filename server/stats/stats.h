@@ -48,7 +48,9 @@ struct Stats {
   uint64_t entries_applied = 0;
   uint64_t commands_applied = 0;  // writes in those entries
   uint64_t reads_granted = 0;
-  uint64_t memory_refusals = 0;     // OOM errors, except for those of a full change stream
+  uint64_t memory_refusals = 0;  // OOM errors, except for those of a full change stream
+  uint64_t memory_waits = 0;     // times that a request or a command began to wait for memory
+  uint64_t size_refusals = 0;    // commands above max_entry_bytes, and scripts above script_memory
   uint64_t commands_timed_out = 0;  // stopped at the time ceiling
   uint64_t standby_turns = 0;       // in which the standby thread ran consensus
   uint64_t moved_replies = 0;
@@ -61,6 +63,12 @@ struct Stats {
   double ops_per_second = 0;     // sampled
   double input_kbps = 0;
   double output_kbps = 0;
+  // The sums of what the other members have last reported. The standalone port shows the leader's
+  // statistics, although each node limits its own clients.
+  struct {
+    uint64_t connections_rejected = 0;
+    uint64_t evicted_clients = 0;
+  } of_others;
   std::map<std::string, CommandStats, std::less<>> commands;  // by full name, "client|list"
   std::map<std::string, uint64_t, std::less<>> errors;        // by code, "ERR", "MOVED"
 

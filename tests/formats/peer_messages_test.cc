@@ -56,8 +56,10 @@ TEST(PeerMessages, Raft) {
       {"side message", raft::SideMessage{"bytes"}}};
   std::set<size_t> kinds;
   for (const auto& [name, body] : bodies) {
-    expect_frozen("raft " + name, raft::Message{1, 2, 3, kSampleTimeUs, body},
-                  appending(raft::encode_message), raft::decode_message);
+    expect_frozen(
+        "raft " + name, raft::Message{1, 2, 3, kSampleTimeUs, body},
+        appending([](const auto& message, auto& out) { raft::encode_message(message, out); }),
+        raft::decode_message);
     kinds.insert(body.index());
   }
   EXPECT_EQ(kinds.size(), std::variant_size_v<Body>) << "release 1.0.0 rejects unknown messages";
@@ -301,6 +303,16 @@ TEST(PeerMessages, PreservedFiles) {
                 4);
 }
 
+// Likewise.
+TEST(PeerMessages, RefusalsOfClients) {
+  NodeReport report;
+  report.refused_for_size = report.rejects_clients = true;
+  report.connections_rejected = 301;
+  report.evicted_clients = 2;
+  expect_frozen("node report with refusals of clients", report, encode_node_report,
+                decode_node_report, 4);
+}
+
 TEST(PeerMessages, SideMessagesOfMembers) {
   expect_frozen("digest report", DigestReport{1, {2, 3}}, encode_digest_report,
                 decode_digest_report);
@@ -308,6 +320,10 @@ TEST(PeerMessages, SideMessagesOfMembers) {
       "memory limit", uint64_t{1000},
       [](uint64_t bytes) { return MemoryLimits(bytes).take_due_message(0, 1).value(); },
       MemoryLimits::decode);
+  expect_frozen(
+      "memory size", uint64_t{1} << 30,
+      [](uint64_t bytes) { return MemoryLimits(0, bytes).size_message().value(); },
+      MemoryLimits::decode_size, 4);
   using enum PoisonVote::Message::Kind;
   for (const auto& [name, kind] :
        {std::pair("waiting", kWaits), {"applied", kApplied}, {"resync", kResync}}) {

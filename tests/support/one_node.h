@@ -338,6 +338,10 @@ class Client final : public server::SessionOwner {
         session_(server::Session::open(node.replica(), node.host(), *this, std::move(state))) {}
   ~Client() override { close(); }
 
+  // Like a real connection, the client then waits for memory instead of getting OOM.
+  bool waits_for_memory = false;
+  bool enforces_deadlines() const override { return waits_for_memory; }
+
   // Sends a command without waiting for the reply. False if the session said kWait.
   bool send(const std::string& command) { return execute(command) == server::Execution::kDone; }
   server::Execution execute(const std::string& command) {

@@ -77,7 +77,8 @@ persistence:
 
 resources:
   requests: {cpu: 500m, memory: 2Gi}
-  # The nodes derive maxmemory from this limit. Do not set a CPU limit: it would delay heartbeats.
+  # The nodes use 40% of this limit for data. A cache with at least 1Gi can set `maxmemory: 70%` in `settings`; commands and
+  # replies then have less room, and bursts of large values wait longer. Do not set a CPU limit: it would delay heartbeats.
   limits: {memory: 2Gi}
 
 # `required`: each machine runs at most one pod of a shard. Use `preferred` for testing on fewer machines.

@@ -1,5 +1,9 @@
 #include "server/command/info/dataset_stats.h"
 
+#include <algorithm>
+
+#include "server/command/info/process_memory.h"
+
 namespace raftkv::server {
 
 DatasetStats dataset_stats(const Host& host) {
@@ -17,6 +21,13 @@ DatasetStats dataset_stats(const Host& host) {
                                .hashes_with_expiry = keyspace.hashes_with_expiry()});
   });
   return sizes;
+}
+
+uint64_t used_memory(const Host& host) {
+  const MemoryStats memory = host.dataset.memory();
+  const uint64_t data =
+      std::max<uint64_t>(memory.counted + memory.receipts, dataset_stats(host).memory_used);
+  return process_memory().at_start + data + host.clients.buffers().total;
 }
 
 }  // namespace raftkv::server

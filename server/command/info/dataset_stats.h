@@ -24,4 +24,8 @@ struct DatasetStats {
 
 DatasetStats dataset_stats(const Host& host);
 
+// INFO's used_memory, in bytes. Monitors compare it with maxmemory, so it excludes the log's cache
+// and buffers.
+uint64_t used_memory(const Host& host);
+
 }  // namespace raftkv::server

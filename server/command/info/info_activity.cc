@@ -131,6 +131,8 @@ void write_info_stats(const InfoSource& source, InfoText& text) {
   text.ratio("instantaneous_input_kbps", stats.input_kbps);
   text.ratio("instantaneous_output_kbps", stats.output_kbps);
   text.field("rejected_connections", stats.connections_rejected);
+  text.field("rejected_connections_of_members",
+             stats.connections_rejected + stats.of_others.connections_rejected);
   text.field("sync_full", stats.full_syncs);
   text.field("sync_partial_ok", stats.partial_syncs);
   text.field("sync_partial_err", stats.refused_partial_syncs);
@@ -143,6 +145,7 @@ void write_info_stats(const InfoSource& source, InfoText& text) {
                                  ? 0
                                  : evictions->second.calls - evictions->second.failed);
   text.field("evicted_clients", stats.evicted_clients);
+  text.field("evicted_clients_of_members", stats.evicted_clients + stats.of_others.evicted_clients);
   text.field("keyspace_hits", stats.keyspace_hits);
   text.field("keyspace_misses", stats.keyspace_misses);
   text.field("evicted_scripts", stats.evicted_scripts);
@@ -167,6 +170,8 @@ void write_info_stats(const InfoSource& source, InfoText& text) {
   text.field("acl_access_denied_channel", stats.denied_channels);
   text.field("total_error_replies", error_replies);
   text.field("total_commands_timed_out", stats.commands_timed_out);
+  text.field("total_commands_too_large", stats.size_refusals);
+  text.field("total_memory_waits", stats.memory_waits);
   text.field("total_standby_turns", stats.standby_turns);
   text.field("total_reads_granted", stats.reads_granted);
   text.field("total_moved_replies", stats.moved_replies);

@@ -76,8 +76,7 @@ void write_info_memory(const InfoSource& source, InfoText& text) {
   const ProcessMemory memory = process_memory();
   const MemoryStats memory_stats = host.dataset.memory();
   const uint64_t clients = host.clients.buffers().total;
-  // Monitors compare this with maxmemory, so it excludes the log's cache and buffers.
-  const uint64_t used = memory.at_start + std::max(memory_stats.counted, dataset) + clients;
+  const uint64_t used = used_memory(host);
   const uint64_t allocated = std::max(memory.allocated, used);
   const uint64_t resident = memory.resident;
   const uint64_t peak = std::max(used, memory.resident_peak);
@@ -86,6 +85,7 @@ void write_info_memory(const InfoSource& source, InfoText& text) {
   text.bytes("used_memory_rss", resident);
   text.bytes("used_memory_peak", peak);  // the peak of the resident memory
   text.field("used_memory_peak_perc", fmt::format("{:.2f}%", percent(used, peak)));
+  text.bytes("used_memory_data_peak", memory_stats.counted_peak);
   text.field("used_memory_overhead", used - dataset);
   text.field("used_memory_startup", memory.at_start);
   text.field("used_memory_dataset", dataset);
@@ -102,6 +102,8 @@ void write_info_memory(const InfoSource& source, InfoText& text) {
   text.bytes("maxmemory", host.settings.numbers().memory_max_bytes);
   text.field("maxmemory_policy", setting_value(host, "maxmemory-policy"));
   text.bytes("maxmemory_of_members", memory_stats.smallest_maxmemory);
+  text.bytes("maxmemory_safe", memory_stats.safe_maxmemory);
+  text.bytes("mem_hard_limit", memory_stats.ceiling);
   text.field("allocator_allocated", memory.allocated);
   text.field("allocator_active", memory.active);
   text.field("allocator_resident", memory.mapped);
@@ -112,6 +114,7 @@ void write_info_memory(const InfoSource& source, InfoText& text) {
              static_cast<int64_t>(resident) - static_cast<int64_t>(allocated));
   text.field("mem_not_counted_for_evict", used - memory_stats.counted);
   text.field("mem_retained_values", memory_stats.retained);
+  text.field("mem_sidecar_replies", memory_stats.receipts);
   text.field("mem_clients_normal", clients);
   text.field("mem_clients_slaves", 0);
   text.field("mem_allocator", allocator_name());

@@ -64,7 +64,7 @@ void stats(LocalContext& context) {
   const uint64_t dataset = sizes.memory_used;
   uint64_t keys = 0;
   for (const DatabaseStats& database : sizes.databases) keys += database.keys;
-  const uint64_t beyond_start = memory.allocated - std::min(memory.allocated, memory.at_start);
+  const uint64_t beyond_start = used_memory(host) - memory.at_start;
 
   context.reply.map(21);
   StatsReply reply(context.reply);
@@ -92,6 +92,34 @@ void stats(LocalContext& context) {
   reply.bytes("fragmentation.bytes", signed_byte_difference(memory.resident, memory.allocated));
 }
 
+// A full cache is healthy as long as it can evict keys.
+std::string maxmemory_problems(const Host& host) {
+  const MemoryStats sizes = host.dataset.memory();
+  const uint64_t limit = sizes.smallest_maxmemory;
+  const uint64_t own = host.settings.numbers().memory_max_bytes;
+  std::string report;
+  if (limit != 0 && sizes.counted > limit / 10 * 9 && !sizes.can_evict) {
+    report += fmt::format(
+        "- The dataset uses {}, and the lowest maxmemory setting of any node is {}. "
+        "Writes that need more memory are refused above this limit.\n",
+        human_bytes(sizes.counted), human_bytes(limit));
+  }
+  // The default varies slightly among machines of one type.
+  if (limit != 0 && (own == 0 || limit < own - own / 20)) {
+    report += fmt::format(
+        "- This node's maxmemory has no effect, because another node has a lower limit of {}. "
+        "Set maxmemory on every node; CONFIG SET on the standalone port changes only the leader.\n",
+        human_bytes(limit));
+  }
+  if (sizes.safe_maxmemory != 0 && limit > sizes.safe_maxmemory) {
+    report += fmt::format(
+        "- maxmemory is {}, but only {} of data fit safely in this node's memory. "
+        "Lower maxmemory or add memory, or the kernel may kill this node.\n",
+        human_bytes(limit), human_bytes(sizes.safe_maxmemory));
+  }
+  return report;
+}
+
 // Replies with one line for each problem that an operator should know.
 void memory_doctor(LocalContext& context) {
   constexpr uint64_t kLittle = uint64_t{64} << 20;
@@ -99,14 +127,7 @@ void memory_doctor(LocalContext& context) {
   const Host& host = context.host;
   const ProcessMemory memory = process_memory();
   const uint64_t clients = host.clients.buffers().total;
-  const MemoryStats sizes = host.dataset.memory();
-  std::string report;
-  if (sizes.smallest_maxmemory != 0 && sizes.counted > sizes.smallest_maxmemory / 10 * 9) {
-    report += fmt::format(
-        "- The dataset uses {}, and the lowest maxmemory setting of any node is {}. "
-        "Writes that need more memory are refused above this limit.\n",
-        human_bytes(sizes.counted), human_bytes(sizes.smallest_maxmemory));
-  }
+  std::string report = maxmemory_problems(host);
   if (memory.resident > kLittle && ratio(memory.mapped, memory.active) > kMuch) {
     report += fmt::format(
         "- The allocator is holding {} of free pages. It returns them to the operating system "

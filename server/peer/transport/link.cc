@@ -8,7 +8,6 @@
 
 #include "base/check.h"
 #include "base/wire.h"
-#include "raft/codec.h"
 #include "server/net/sockets.h"
 
 namespace raftkv::server {
@@ -184,10 +183,7 @@ void Link::send(const raft::Message& message, FrameStream* return_path) {
     }
     return;
   }
-  const bool fits =
-      stream.send_encoded(FrameType::kRaft, options_.frame_bytes_max,
-                          [&](std::string& out) { raft::encode_message(message, out); });
-  if (fits) return;
+  if (stream.send_message(message, options_.frame_bytes_max)) return;
   ++dropped_messages_;
   if (drop_log_throttle_.should_log("size", now_ms)) {
     LOG(ERROR) << name() << ": dropped a message that exceeds the frame size limit of "

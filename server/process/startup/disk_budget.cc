@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "server/command/info/info.h"
+#include "server/replica/memory/memory_plan.h"
 #include "server/settings/machine_memory.h"
 #include "storage/log/identity.h"
 #include "storage/log/rocksdb/directory_log.h"
@@ -65,7 +66,7 @@ uint64_t size_after_import(uint64_t file_bytes) {
 
 storage::RocksLogOptions log_options_for_machine() {
   storage::RocksLogOptions log;
-  log.memtable_bytes /= small_machine_divisor(usable_memory());
+  log.memtable_bytes /= plan_memory(usable_memory()).buffer_divisor;
   return log;
 }
 

@@ -9,33 +9,12 @@
 #include <string>
 
 #include "server/command/info/info.h"
-#include "server/replica/memory/headroom.h"
+#include "server/replica/memory/memory_plan.h"
 #include "server/settings/machine_memory.h"
 #include "storage/log/identity.h"
 
 namespace raftkv::server {
 namespace {
-
-// The memory of a busy node besides its data: the program, and the buffers of the log and
-// snapshots.
-uint64_t process_overhead_bytes() {
-  return 32 * kMiB + 256 * kMiB / small_machine_divisor(usable_memory());
-}
-
-// Includes what MemoryBudget allows for fragmentation, and for the old values that a snapshot
-// retains.
-uint64_t peak_heap_bytes(uint64_t maxmemory) {
-  return maxmemory + maxmemory / 8 + headroom_above(maxmemory) / 4;
-}
-
-// In whole MiB, and never below the default maxmemory.
-uint64_t fitting_data_bytes() {
-  const uint64_t usable = usable_memory();
-  const uint64_t left = usable - std::min(usable, process_overhead_bytes());
-  uint64_t fitting = (usable / 5 * 2 + kMiB) / kMiB * kMiB;
-  while (peak_heap_bytes(fitting + kMiB) <= left) fitting += kMiB;
-  return fitting;
-}
 
 bool has_eviction_policy(const Config& config) {
   const auto policy = config.given.cluster_wide().find("maxmemory-policy");
@@ -46,7 +25,7 @@ bool has_eviction_policy(const Config& config) {
 
 ImportLimit import_limit(const Config& config) {
   const uint64_t maxmemory = config.replica.maxmemory;
-  const uint64_t fitting = fitting_data_bytes();
+  const uint64_t fitting = plan_memory(usable_memory()).safe_maxmemory;
   const bool is_default = !config.given.has("maxmemory");
   if (!is_default && (maxmemory <= fitting || !has_eviction_policy(config))) return {};
   const uint64_t limit = is_default ? maxmemory : fitting;
@@ -68,9 +47,10 @@ Result<> check_tmpfs(const Config& config) {
   if (!found || system.f_type != TMPFS_MAGIC) return {};
   const uint64_t capacity = system.f_blocks * static_cast<uint64_t>(system.f_bsize);
   const SnapshotLimits& log = config.replica.snapshots.limits;
+  const uint64_t process_bytes = plan_memory(usable_memory()).process_bytes;
   const uint64_t files = std::min(capacity == 0 ? UINT64_MAX : capacity,
-                                  log.log_bytes + log.tail_bytes + process_overhead_bytes());
-  if (files + process_overhead_bytes() <= usable_memory()) return {};
+                                  log.log_bytes + log.tail_bytes + process_bytes);
+  if (files + process_bytes <= usable_memory()) return {};
   return wrong(
       fmt::format("{} is on a tmpfs, whose files count as memory. RaftKV logs every write, even "
                   "with 'save \"\"', "
@@ -95,15 +75,10 @@ void fit_memory_limit(Config& config, bool may_lower) {
                 "to the configuration and restart. A cluster keeps its stored policy, which CONFIG "
                 "SET changes"
               : ". Keys are evicted at that limit. To prevent that, remove maxmemory-policy");
-  const uint64_t fitting = fitting_data_bytes();
-  if (maxmemory <= fitting) return;
-  const bool lowers = may_lower && has_eviction_policy(config);
-  LOG(WARNING) << fmt::format(
-      "maxmemory is {}, but only {} of data fit safely in {} of memory. {}", human_bytes(maxmemory),
-      human_bytes(fitting), human_bytes(usable_memory()),
-      lowers ? "maxmemory was lowered accordingly; add memory to cache more"
-             : "Lower maxmemory or add memory, or the kernel may kill this node");
-  if (lowers) maxmemory = fitting;
+  const std::string warning = maxmemory_warning(usable_memory(), maxmemory);
+  if (warning.empty() || !may_lower || !has_eviction_policy(config)) return;
+  LOG(WARNING) << warning << ". maxmemory was lowered accordingly; add memory to cache more";
+  maxmemory = plan_memory(usable_memory()).safe_maxmemory;
 }
 
 }  // namespace raftkv::server

@@ -50,13 +50,13 @@ class Applier final : private ReplayObserver {
   void forget() { unapplied_.clear(); }
 
  private:
-  // True if the next entry must be replayed, but the snapshot in progress, the defragmenter or the
-  // host forbids changes to the data for now. Entries that change no data never wait, because reads
-  // wait for them.
+  // True if the next entry must be replayed, but the snapshot in progress, garbage, the
+  // defragmenter or the host forbids changes to the data for now. Entries that change no data never
+  // wait, because reads wait for them.
   bool next_must_wait() const {
     return unapplied_.front().kind == raft::EntryKind::kCommands && batches_.in_flight() == 0 &&
-           (dataset_.waits_for_snapshot() || defragmenter_.holds_writes() ||
-            consensus_.ports().postpones_replay());
+           (dataset_.waits_for_snapshot() || dataset_.waits_for_garbage() ||
+            defragmenter_.holds_writes() || consensus_.ports().postpones_replay());
   }
   void apply_next();
   bool predates_process(const raft::Entry& entry);

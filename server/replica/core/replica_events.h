@@ -29,6 +29,8 @@ class ReplicaEvents {
   virtual void memory_limit_changed(raft::NodeId /*member*/, uint64_t /*bytes*/) {}
   // The time ceiling has stopped this client's command.
   virtual void command_timed_out(const ClientState& /*client*/) {}
+  // This client's command has exceeded a limit on size, and got `error`.
+  virtual void refused_for_size(const ClientState& /*client*/, std::string_view /*error*/) {}
   // Reports the progress of --skip_command.
   virtual void log_poison_recovery(const std::string& /*what*/) {}
   // Reports what has happened to an external replica.

@@ -51,11 +51,14 @@ struct ReplicaOptions {
   size_t batch_bytes = size_t{1} << 20;
   // The largest command, or transaction, that is accepted.
   size_t command_bytes_max = size_t{64} << 20;
+  // The replica keeps command_bytes_max at MemoryBudget::default_entry_bytes().
+  bool derives_entry_limit = false;
   // Limit for executed writes that wait to be proposed. Above it, further writes wait unexecuted.
   size_t queue_bytes_max = size_t{8} << 20;
   CommandTimingOptions timing;
   // Bytes that dataset and sessions may use before writes are refused; 0: no limit.
   uint64_t maxmemory = 0;
+  uint64_t usable_memory = 0;  // in bytes; see plan_memory()
   // The limits that the log records with each RAFT.ONCE session that this node opens as leader.
   OnceLimits once;
   // How many entries of this leader may be uncommitted. At the limit, the next batch collects

@@ -51,6 +51,9 @@ class DatasetLifecycle {
             std::min(snapshots_.held_bytes(), memory_.retained()) > memory_.retained_max());
   }
 
+  // True if the data must not grow for now, because deleted data has yet to be freed.
+  bool waits_for_garbage() const { return memory_.waits_for_garbage(); }
+
   // Marks this node's data as wrong. From here on the node answers, applies and proposes nothing.
   // The next start discards its log as well. The others may count on this node for entries in that
   // log, so it will vote as if it still had them (RecoveredState::repair_until).

@@ -178,11 +178,9 @@ size_t Item::append_change_events() {
 void Item::run_on_change_stream(const ChangeRule& rule, const CommandSpec& spec, Args args) {
   const size_t limit = consensus_.options().command_bytes_max;
   if (ceiling_ && records_.size() + encoded_size(args) > limit) {
-    stop(
-        fmt::format("ERR the command and its events for the change stream {} would exceed "
-                    "{}={}. No changes were made; split the command or increase the limit on "
-                    "every node",
-                    printable_key(rule.stream), kEntryTooLargeMarker, limit));
+    stop_at_entry_limit(fmt::format("the command and its events for the change stream {}",
+                                    printable_key(rule.stream)),
+                        records_.size() + encoded_size(args));
   }
   if (stopped()) return;
   const MemoryClass of_commands = memory_class_;

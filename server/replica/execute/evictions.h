@@ -16,6 +16,7 @@ class Evictions {
   Evictions(const ReplicaOptions& options, StateMachine& state, const MemoryBudget& memory)
       : options_(options), state_(state), memory_(memory), evictor_(state, options.hash_seed | 1) {}
 
+  bool has_candidates() const { return evictor_.has_candidates(); }
   // True if commands with Redis's flag denyoom must be refused.
   bool lacks_memory() const { return memory_.exhausted() && !evictor_.has_candidates(); }
   // True if EVAL should cache its script. If not, it still runs.

@@ -103,6 +103,9 @@ Outcome Executor::end() {
   if (item_.affects_change_streams()) [[unlikely]]
     append_change_events();
   item_.check_ceiling();
+  const size_t entry_charge = memory_.charge_for_entry(item_.records().size());
+  if (entry_charge != 0) [[unlikely]]
+    item_.check_room_for_entry(entry_charge);
   item_.remove_ceiling();
   const bool limited = !item_.is_mandatory();
   if (limited && item_.wrote() && memory_.table_bytes() > table_bytes_before_ &&
@@ -123,8 +126,13 @@ Outcome Executor::end() {
     RAFTKV_CHECK(!item_.stopped(), "a stopped item would take partial effect");
     bytes_since_expiry_ += item_.records().size();
     if (item_.flush()) batches_.begin_flush(*item_.flush(), item_.savepoint());
-    outcome.gate.batch = batches_.add(item_.replay_inputs(), item_.records(), item_.savepoint(),
-                                      requester_ != nullptr ? &requester_->writer : nullptr);
+    outcome.gate.batch =
+        batches_.add(item_.replay_inputs(), item_.records_for_batch(), item_.savepoint(),
+                     requester_ != nullptr ? &requester_->writer : nullptr);
+    if (entry_charge != 0) [[unlikely]] {
+      memory_.add_entry_charge(entry_charge);
+      newest_large_batch_ = outcome.gate.batch;
+    }
     if (item_.logged_message()) batches_.mark_message();
   } else if (item_.timed_out()) {
     // The error shows no data, so it waits for nothing. If this node has lost its leadership
@@ -140,8 +148,16 @@ Outcome Executor::end() {
     newest_batch_read_ = std::max(newest_batch_read_, batch);
     outcome.gate = linearizable_read_gate(both(outcome.gate, {.batch = batch}));
   }
+  // An import splits a batch that is too large by itself.
+  if (item_.is_too_large() && !item_.is_import_batch()) [[unlikely]]
+    report_refusal_for_size(requester_->client, item_.error());
   feed_.end_item(outcome.logged ? outcome.gate.batch : 0);
   return outcome;
+}
+
+void Executor::report_refusal_for_size(const ClientState& client, std::string_view error) {
+  ++state_.counter().stats().size_refusals;
+  consensus_.events().refused_for_size(client, error);
 }
 
 // Events must not turn a DEL into a write that OOM refuses. The streams have their own limits.
@@ -307,6 +323,8 @@ void Executor::begin_leading() {
 }
 
 void Executor::end_turn() {
+  if (batches_.empty() || gates_.is_open({.batch = newest_large_batch_}))
+    memory_.clear_entry_charge();
   snapshot_due_ = !batches_.empty() && dataset_.snapshots().is_due(state_);
   if (!consensus_.leading()) return;
   if (is_ready_leader()) stalled_ = false;

@@ -101,6 +101,10 @@ class Executor {
   // may be sent: all writes so far are committed, and leadership is confirmed.
   Gate linearizable_read_gate();
 
+  // Tells the operator that a command was too large. Clients often ignore the error, and a cache
+  // then keeps serving the values that the command should have deleted.
+  void report_refusal_for_size(const ClientState& client, std::string_view error);
+
   ScriptRunner& scripts() { return scripts_; }
   const ScriptRunner& scripts() const { return scripts_; }
   const Evictions& evictions() const { return evictions_; }
@@ -171,7 +175,8 @@ class Executor {
   raft::Index barrier_index_ = 0;  // the last entry from propose_barrier()
   bool stalled_ = false;           // the leader has undone entries that may still commit
   bool snapshot_due_ = false;      // a snapshot waits until no write is in flight
-  BatchNumber newest_batch_read_ = 0;  // the newest batch that a read has seen
+  BatchNumber newest_large_batch_ = 0;  // the newest with a MemoryBudget::charge_for_entry()
+  BatchNumber newest_batch_read_ = 0;   // the newest batch that a read has seen
 
   bool writes_held_ = false;
   bool evicting_ = false;

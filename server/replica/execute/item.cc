@@ -32,13 +32,6 @@ std::string time_ceiling_error(uint64_t limit_us) {
       limit_us / 1000);
 }
 
-std::string entry_too_large_error(size_t limit) {
-  return fmt::format(
-      "ERR the command's log entry would exceed {}={}. No changes were made; split "
-      "the command or increase the limit on every node",
-      kEntryTooLargeMarker, limit);
-}
-
 std::string read_only_error(std::string_view source) {
   return fmt::format(
       "READONLY The cluster is in import mode: write to {} until you run 'raftkv-cli migrate "
@@ -63,7 +56,8 @@ void Item::begin(Requester* requester, const View& view) {
     undo.take_dependency();
   }
   memory_class_ = MemoryClass::kSlack;
-  used_data_ = saw_uncommitted_expiry_ = is_import_batch_ = timed_out_ = mandatory_ = false;
+  used_data_ = saw_uncommitted_expiry_ = is_import_batch_ = mandatory_ = false;
+  timed_out_ = too_large_ = out_of_memory_ = false;
   logged_message_ = false;
   published_bytes_ = dependency_ = 0;
   flush_.reset();
@@ -73,9 +67,11 @@ void Item::begin(Requester* requester, const View& view) {
   records_.clear();
   if (records_.capacity() > kKeptBytes) records_.shrink_to_fit();
   if (requester == nullptr) return;
-  ceiling_.emplace(
-      view_ == View::Kind::kCommitted ? memory_.allowance_during_replay() : memory_.allowance(),
-      consensus_.command_deadline());
+  allowance_ =
+      view_ == View::Kind::kCommitted ? memory_.allowance_during_replay() : memory_.allowance();
+  if (view.yields_memory) [[unlikely]]
+    allowance_ = memory_.without_reserved(allowance_);
+  ceiling_.emplace(allowance_, consensus_.command_deadline());
 }
 
 void Item::end() {
@@ -99,13 +95,32 @@ void Item::stop(std::string_view error) {
   if (!stopped()) error_ = error;
 }
 
+void Item::stop_for_size(std::string_view error) {
+  too_large_ |= !stopped();
+  stop(error);
+}
+
+void Item::stop_at_entry_limit(std::string_view subject, size_t bytes) {
+  stop_for_size(
+      fmt::format("ERR {} would exceed {}={}. No changes were made; split the command, or {}",
+                  subject, kEntryTooLargeMarker, consensus_.options().command_bytes_max,
+                  memory_.advice_for_entry(bytes)));
+}
+
+// Asks the budget instead of ceiling_, which does not notice that another thread frees the heap of
+// a large script.
+void Item::check_room_for_entry(size_t charge) {
+  if (ceiling_ && charge + reply_.memory() > memory_.allowance()) stop_at_ceiling();
+}
+
 void Item::check_ceiling() {
   if (ceiling_ && ceiling_->exceeded()) stop_at_ceiling();
 }
 
 void Item::stop_at_ceiling() {
-  if (!ceiling_->out_of_time()) return stop(kMemoryCeilingError);
   if (stopped()) return;
+  out_of_memory_ = !ceiling_->out_of_time();
+  if (out_of_memory_) return stop(kMemoryCeilingError);
   timed_out_ = true;
   ++state_.counter().stats().commands_timed_out;
   stop(time_ceiling_error(consensus_.options().main_busy_us));
@@ -288,8 +303,8 @@ void Item::run_write(const CommandSpec& spec, Args args, uint32_t database,
   }
 }
 
-// Adds a command to the item's log records. They are limited by --max_entry_bytes, and not charged
-// to the item's memory limit, so that a DEL of many keys runs even if memory is full.
+// Adds a command to the item's log records. They are limited by --max_entry_bytes, and charged
+// only by check_room_for_entry(), so that a DEL of many keys runs even if memory is full.
 void Item::add_record(Args args, uint32_t database, std::string_view pattern_results) {
   if (!ceiling_) return append_command(records_, args, database, pattern_results);
   ceiling_->pause();
@@ -297,7 +312,7 @@ void Item::add_record(Args args, uint32_t database, std::string_view pattern_res
   ceiling_->resume();
   const size_t limit = consensus_.options().command_bytes_max;
   if (records_.size() > limit + (is_import_batch_ ? kImportSlackBytes : 0))
-    stop(entry_too_large_error(limit));
+    stop_at_entry_limit("the command's log entry", records_.size());
 }
 
 size_t Item::expire(size_t limit) {
@@ -333,7 +348,7 @@ void Item::depend_on_all() {
 size_t Item::publish(Publication publication) {
   const size_t limit = consensus_.options().command_bytes_max;
   published_bytes_ += publication.channel.size() + publication.message.size();
-  if (published_bytes_ > limit) stop(entry_too_large_error(limit));
+  if (published_bytes_ > limit) stop_at_entry_limit("the command's log entry", published_bytes_);
   const bool from_link = requester_->receipts != nullptr && requester_->receipts->logs_messages();
   if (from_link) before_counting_subscribers();
   const size_t receivers = pub_sub_.subscriptions().subscribers_of(publication);
@@ -353,7 +368,7 @@ void Item::log_message(Publication publication) {
   append_message(records_, {publication.to_shard, publication.channel, publication.message});
   ceiling_->resume();
   const size_t limit = consensus_.options().command_bytes_max;
-  if (records_.size() > limit) stop(entry_too_large_error(limit));
+  if (records_.size() > limit) stop_at_entry_limit("the command's log entry", records_.size());
   // Every logged item must have a place in the undo log.
   state_.databases().undo().add([] {}, 0);
   observers_.defer_message(std::move(publication));

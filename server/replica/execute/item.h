@@ -73,8 +73,9 @@ struct View {
     kCommitted,  // the applied log; it only reads
   };
   Kind kind = Kind::kNone;
-  data::Clock clock{};      // of kCommitted
-  bool only_reads = false;  // of kExecuted: it may run while writes have to wait
+  data::Clock clock{};         // of kCommitted
+  bool only_reads = false;     // of kExecuted: it may run while writes have to wait
+  bool yields_memory = false;  // it must not use MemoryBudget::reserved(), and can wait instead
 };
 
 class Item {
@@ -152,8 +153,13 @@ class Item {
 
   // Aborts the item, so it has no effect. The client gets `error`, which has neither '-' nor CRLF.
   void stop(std::string_view error);
+  // Like stop(), for a limit on size, of which the operator must learn.
+  void stop_for_size(std::string_view error);
   bool stopped() const { return !error_.empty(); }
   bool timed_out() const { return timed_out_; }
+  // If it was stopped at the memory ceiling: how many bytes it was allowed to allocate. Else 0.
+  size_t exceeded_allowance() const { return out_of_memory_ ? allowance_ : 0; }
+  bool is_too_large() const { return too_large_; }
   const std::string& error() const { return error_; }
   // Aborts the item if it has taken too much memory or time. For work outside of run().
   void check_ceiling();
@@ -186,6 +192,8 @@ class Item {
   // item.
   void pause() { ceiling_->pause(); }
   void resume() { ceiling_->resume(); }
+  // Aborts the item unless the ceiling leaves room for MemoryBudget::charge_for_entry().
+  void check_room_for_entry(size_t charge);
   // Removes the item's limits, for the evictions that follow its commands.
   void remove_ceiling() {
     ceiling_.reset();
@@ -204,6 +212,8 @@ class Item {
   bool unsettled() const { return saw_uncommitted_expiry_; }
   MemoryClass memory_class() const { return memory_class_; }
   std::string_view records() const { return records_; }
+  // For WriteBatches::add(), after end().
+  std::string& records_for_batch() { return records_; }
   const std::optional<Flush>& flush() const { return flush_; }
   data::UndoLog::Position savepoint() const { return savepoint_; }
 
@@ -236,6 +246,7 @@ class Item {
   void audit(acl::Audit::Record record);
   void on_result(RunResult result, const CommandSpec& spec, Args args);
   void stop_at_ceiling();
+  void stop_at_entry_limit(std::string_view subject, size_t bytes);
   void log_message(Publication publication);
   void before_counting_subscribers();
   void add_record(Args args, uint32_t database, std::string_view pattern_results);
@@ -259,6 +270,7 @@ class Item {
   ReplayInputs replay_inputs_;
   data::UndoLog::Position savepoint_ = 0;
   std::optional<MemoryCeiling> ceiling_;
+  size_t allowance_ = 0;  // of ceiling_
   MemoryClass memory_class_ = MemoryClass::kSlack;
   resp::ReplyBuffer reply_;
   std::string records_;
@@ -267,6 +279,8 @@ class Item {
   bool logged_message_ = false;
   std::string error_;
   bool timed_out_ = false;
+  bool too_large_ = false;
+  bool out_of_memory_ = false;
   bool used_data_ = false;
   data::UndoLog::Position dependency_ = 0;  // besides what the undo log has noticed
   bool saw_uncommitted_expiry_ = false;

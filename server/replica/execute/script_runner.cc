@@ -242,7 +242,7 @@ void ScriptRunner::interpret(const lua::Run& run, resp::ReplyWriter& reply) {
   if (item_.stopped() || interpreter_.run(run, *this, reply)) return;
   // The reply names the limit at which the interpreter has stopped the script.
   const std::string_view error = reply.buffer().text();
-  item_.stop(error.substr(1, error.find('\r') - 1));
+  item_.stop_for_size(error.substr(1, error.find('\r') - 1));
 }
 
 // --- functions ----------------------------------------------------------------------------------

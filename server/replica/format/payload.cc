@@ -14,6 +14,10 @@ namespace {
 constexpr uint64_t kNamesDatabase = uint64_t{1} << 32;
 constexpr uint64_t kHasPatternResults = uint64_t{1} << 33;
 
+// A command leaves this much spare capacity, so that a stamp can be put before a large one without
+// allocating a second buffer.
+constexpr size_t kStampBytesMax = 3 + 3 * kVarintBytesMax;
+
 constexpr uint64_t kReplayInputsRecord = 1;
 constexpr uint64_t kExpiryRecord = 2;
 constexpr uint64_t kMessageRecord = 3;
@@ -33,7 +37,7 @@ void append_command(std::string& out, Args args, uint32_t database,
                         (pattern_results.empty() ? 0 : kHasPatternResults);
   // Each command passes here, and one resize is faster than an append for each part.
   const size_t before = out.size();
-  out.resize_and_overwrite(before + encoded_size(args), [&](char* begin, size_t) {
+  out.resize_and_overwrite(before + encoded_size(args) + kStampBytesMax, [&](char* begin, size_t) {
     char* end = begin + before;
     end += write_varint(end, head);
     if (database != 0) end += write_varint(end, database);

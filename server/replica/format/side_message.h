@@ -18,6 +18,7 @@ enum class SideMessageType : uint8_t {
   kBusAck = 9,
   kVersion = 10,      // group/member_versions.h
   kReplayLag = 11,    // apply/replay_lag.h
+  kMemorySize = 12,   // memory/memory_limits.h
   kWallClock = 20,    // clock/clock_sync.h
   kSentinel = 21,     // server/sentinel/sentinel_message.h
   kStopping = 22,     // no body; see ClientPorts::stop()

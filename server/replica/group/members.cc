@@ -86,7 +86,10 @@ void Members::broadcast(const std::string& message) {
 
 void Members::report_memory_limit() {
   const auto message = limits_.take_due_message(consensus_.monotonic_us(), consensus_.leader());
-  if (message) broadcast(*message);
+  if (message) {
+    broadcast(*message);
+    if (const auto size = limits_.size_message()) broadcast(*size);
+  }
   if (const auto reduction = limits_.take_changed_reduction())
     consensus_.events().memory_limit_changed(reduction->member, reduction->bytes);
 }

@@ -12,7 +12,8 @@ namespace {
 
 constexpr int64_t kMeasuredEveryFreedBytes = int64_t{1} << 20;
 constexpr uint64_t kMeasuredEveryUs = 500'000;
-// A pass begins when it may get back this much, and an eighth of the data.
+// A pass begins when it may get back this much, and an eighth of the data or all that the
+// budget allows for holes.
 constexpr size_t kGainBytesMin = size_t{8} << 20;
 
 }  // namespace
@@ -46,7 +47,8 @@ void Defragmenter::measure() {
     heap_reserve::report_shortage();
   if (fragmented_bytes_ <= memory_.fragmented_max()) owed_bytes_ = 0;
   const size_t gain = fragmented_bytes_ - unmovable_bytes_;
-  running_ |= gain > std::max(kGainBytesMin, databases_.live_memory() / 8);
+  running_ |= gain > std::max(kGainBytesMin,
+                              std::min(databases_.live_memory() / 8, memory_.fragmented_max()));
 }
 
 bool Defragmenter::advance(raft::MonotonicUs now) {

@@ -1,15 +1,16 @@
 #include "server/replica/memory/memory_budget.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <utility>
-
-#include "server/replica/memory/headroom.h"
 
 namespace raftkv::server {
 
 namespace {
 
-constexpr size_t kFragmentedMaxMin = size_t{24} << 20;
+// While garbage is being freed, writes wait unless they may allocate this much.
+constexpr size_t kAllowanceBesideGarbage = size_t{32} << 20;
 constexpr size_t kTableBytesMin = size_t{32} << 20;
 constexpr size_t kSlackMin = size_t{16} << 20;
 // Small commands always run: clients must be able to delete keys, whatever takes the memory.
@@ -43,14 +44,11 @@ class CountedReply {
 
 }  // namespace
 
-size_t MemoryBudget::headroom() const {
-  return headroom_above(limits_.smallest());
-}
-
 size_t MemoryBudget::max_used_after(MemoryClass write) const {
   const size_t limit = limits_.smallest();
   if (write == MemoryClass::kAllowOom) return add_saturating(limit, headroom());
-  return add_saturating(limit, std::max(limit / 4, write == MemoryClass::kSlack ? kSlackMin : 0));
+  const size_t excess = std::max(limit / 4, write == MemoryClass::kSlack ? kSlackMin : 0);
+  return add_saturating(limit, std::min(excess, headroom()));
 }
 
 size_t MemoryBudget::table_bytes_max() const {
@@ -58,30 +56,60 @@ size_t MemoryBudget::table_bytes_max() const {
                                  : std::max<size_t>(limits_.smallest() / 8, kTableBytesMin);
 }
 
+size_t MemoryBudget::receipt_bytes_max() const {
+  return limits_.smallest() == 0 ? SIZE_MAX : std::min(table_bytes_max(), headroom() / 2);
+}
+
+size_t MemoryBudget::default_entry_bytes() const {
+  const MemoryPlan& plan = limits_.common_plan();
+  return state_.cluster_version() >= kLargerEntriesVersion ? plan.entry_bytes
+                                                           : plan.base_entry_bytes;
+}
+
+std::string MemoryBudget::advice_for_entry(size_t bytes) const {
+  const MemoryPlan& plan = limits_.common_plan();
+  if (options_.derives_entry_limit && bytes <= plan.entry_bytes) {
+    return fmt::format("run 'raftkv-cli upgrade finish', which raises the limit to {}",
+                       plan.entry_bytes);
+  }
+  if (bytes > plan.affordable_entry_bytes)
+    return "add memory to every node before you increase the limit";
+  return fmt::format("increase the limit on every node, to at most {}",
+                     plan.affordable_entry_bytes);
+}
+
+// Caps the data at their limit, which they exceed after `maxmemory` was lowered. Otherwise no
+// memory would be left for reads.
+size_t MemoryBudget::lasting_bytes() const {
+  return std::min(used(), max_used_after(MemoryClass::kLimited)) + state_.once().receipt_bytes() +
+         excess_fragmented_bytes_;
+}
+
 size_t MemoryBudget::total_charged_bytes() const {
   const data::Databases& databases = state_.databases();
   const size_t stored = databases.memory_used();
+  const size_t flushed = stored - databases.live_memory();
   const size_t old =
       std::max(databases.undo().bytes(), bytes_over(ports_.dataset_heap_bytes(), stored));
-  // Caps the data at their limit, which they exceed after `maxmemory` was lowered. Otherwise no
-  // memory would be left for reads.
-  const size_t data = std::min(stored + table_bytes(), max_used_after(MemoryClass::kLimited));
-  return data + old + *reply_bytes_ + excess_fragmented_bytes_;
+  return lasting_bytes() + flushed + old + *reply_bytes_ + entry_charge_;
 }
 
 // Follows this node's own setting, because the holes take only this node's memory.
 size_t MemoryBudget::fragmented_max() const {
-  return limits_.own() == 0 ? SIZE_MAX : std::max<size_t>(limits_.own() / 8, kFragmentedMaxMin);
+  return limits_.own() == 0 ? SIZE_MAX : limits_.own_plan().fragmented_max;
 }
 
 void MemoryBudget::set_fragmentation(size_t bytes) {
   excess_fragmented_bytes_ = bytes_over(bytes, fragmented_max());
 }
 
-bool MemoryBudget::waits_for_garbage() const {
+bool MemoryBudget::has_garbage() const {
   // Flushed keys are freed only after a running snapshot or digest has scanned them.
-  const bool has_flushed_keys = state_.databases().memory_used() > state_.databases().live_memory();
-  return (freeing_ || has_flushed_keys) && allowance() < kHeadroomMin / 2;
+  return freeing_ || state_.databases().memory_used() > state_.databases().live_memory();
+}
+
+bool MemoryBudget::waits_for_garbage() const {
+  return has_garbage() && allowance() < std::min(kAllowanceBesideGarbage, headroom() / 2);
 }
 
 size_t MemoryBudget::allowance() const {
@@ -101,6 +129,20 @@ size_t MemoryBudget::allowance_during_replay() const {
   if (limits_.smallest() == 0) return SIZE_MAX;
   const size_t share = headroom() / 4;
   return std::max(bytes_over(share, *reply_bytes_), kAllowanceMin);
+}
+
+size_t MemoryBudget::drained_allowance(bool during_replay) const {
+  if (limits_.smallest() == 0) return SIZE_MAX;
+  return std::max(during_replay ? headroom() / 4 : bytes_over(ceiling(), lasting_bytes()),
+                  kAllowanceMin);
+}
+
+bool MemoryBudget::drains_slowly() const {
+  return *reply_bytes_ > headroom() / 32 || retained() > retained_max() || has_garbage();
+}
+
+size_t MemoryBudget::without_reserved(size_t allowance) const {
+  return std::max(bytes_over(allowance, reserved_), kAllowanceMin);
 }
 
 size_t MemoryBudget::retained() const {

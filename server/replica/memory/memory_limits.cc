@@ -11,6 +11,7 @@ namespace raftkv::server {
 namespace {
 
 constexpr auto kLimitMessageType = static_cast<uint8_t>(SideMessageType::kMemoryLimit);
+constexpr auto kSizeMessageType = static_cast<uint8_t>(SideMessageType::kMemorySize);
 constexpr raft::MonotonicUs kLimitResendUs = 10'000'000;
 
 }  // namespace
@@ -18,25 +19,48 @@ constexpr raft::MonotonicUs kLimitResendUs = 10'000'000;
 void MemoryLimits::set_own(uint64_t bytes) {
   if (std::exchange(own_, bytes) == bytes) return;
   changed_ = true;
-  find_smallest();
+  update();
 }
 
 void MemoryLimits::learn(raft::NodeId member, uint64_t bytes) {
   others_[member] = bytes;
-  find_smallest();
+  update();
+}
+
+void MemoryLimits::learn_size(raft::NodeId member, uint64_t memory) {
+  sizes_[member] = memory;
+  update();
 }
 
 void MemoryLimits::follow(const raft::Membership& membership) {
-  std::erase_if(others_,
-                [&](const auto& other) { return !membership.contexts.contains(other.first); });
+  const auto has_left = [&](const auto& other) {
+    return !membership.contexts.contains(other.first);
+  };
+  std::erase_if(others_, has_left);
+  std::erase_if(sizes_, has_left);
+  member_count_ = membership.contexts.size();
   changed_ = true;
-  find_smallest();
+  update();
 }
 
-void MemoryLimits::find_smallest() {
+void MemoryLimits::update() {
   smallest_ = own_;
   for (const auto& [member, bytes] : others_) {
     if (bytes != 0 && (smallest_ == 0 || bytes < smallest_)) smallest_ = bytes;
+  }
+  own_plan_ = plan_memory(memory_, own_);
+  MemoryPlan& common = common_plan_ = plan_memory(memory_, smallest_);
+  for (const auto& [member, memory] : sizes_) {
+    const MemoryPlan theirs = plan_memory(memory, smallest_);
+    for (const auto figure : {&MemoryPlan::headroom, &MemoryPlan::base_entry_bytes,
+                              &MemoryPlan::entry_bytes, &MemoryPlan::affordable_entry_bytes}) {
+      common.*figure = std::min(common.*figure, theirs.*figure);
+    }
+  }
+  // A member whose memory is unknown is sent no more than a leader of release 1.3 would send it.
+  if (sizes_.size() + 1 < member_count_) {
+    common.headroom = std::min(common.headroom, plan_memory(0, smallest_).headroom);
+    common.entry_bytes = common.base_entry_bytes;
   }
 }
 
@@ -60,6 +84,22 @@ std::optional<std::string> MemoryLimits::take_due_message(raft::MonotonicUs now,
   put_byte(message, kLimitMessageType);
   put_varint(message, own_);
   return message;
+}
+
+std::optional<std::string> MemoryLimits::size_message() const {
+  if (memory_ == 0) return std::nullopt;
+  std::string message;
+  put_byte(message, kSizeMessageType);
+  put_varint(message, memory_);
+  return message;
+}
+
+std::optional<uint64_t> MemoryLimits::decode_size(std::string_view message) {
+  WireReader in(message);
+  if (in.byte("the message's type") != kSizeMessageType) return std::nullopt;
+  const uint64_t memory = in.varint("the memory");
+  if (in.failed() || memory == 0) return std::nullopt;
+  return memory;
 }
 
 std::optional<uint64_t> MemoryLimits::decode(std::string_view message) {

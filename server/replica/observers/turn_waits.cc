@@ -29,8 +29,13 @@ size_t TurnWaits::blocked_count() const {
   return of(kAdmin).size() + of(kSaved).size() + of(kPause).size() + of(kWritePause).size();
 }
 
+size_t TurnWaits::awaited_bytes() const {
+  return of(WaitReason::kMemory).empty() ? 0 : of(WaitReason::kMemory).front()->awaited_bytes();
+}
+
 uint64_t TurnWaits::next_deadline() const {
-  uint64_t next = UINT64_MAX;
+  uint64_t next =
+      of(WaitReason::kMemory).empty() ? UINT64_MAX : of(WaitReason::kMemory).front()->deadline_us();
   for (const WaitReason reason : {WaitReason::kAdmin, WaitReason::kReadIndex}) {
     for (const Waiter* waiter : of(reason)) next = std::min(next, waiter->deadline_us());
   }
@@ -41,6 +46,12 @@ std::vector<Waiter*> TurnWaits::take_ready() {
   std::vector<Waiter*> ready;
   for (size_t reason = 0; reason < waits_.size(); ++reason) {
     std::vector<Waiter*>& sessions = waits_[reason];
+    if (static_cast<WaitReason>(reason) == WaitReason::kMemory) {
+      if (sessions.empty() || !sessions.front()->can_resume()) continue;
+      ready.push_back(sessions.front());
+      sessions.erase(sessions.begin());
+      continue;
+    }
     auto first = sessions.end();  // of those that can go on
     if (!is_same_for_all(static_cast<WaitReason>(reason))) {
       first = std::stable_partition(sessions.begin(), sessions.end(),

@@ -26,6 +26,7 @@ enum class WaitReason : uint8_t {
   kSubscribers,  // the end of SidecarLinks::hides_counts()
   kHandoff,      // the handoff of the slots that this shard has imported
   kSuccessor,    // the end of the election of a leadership transfer
+  kMemory,       // room below the memory ceiling; such commands resume one by one, in order
   kPause,        // the end of a pause of all commands
   kWritePause,   // the end of a pause of writes
 };
@@ -39,6 +40,8 @@ class Waiter {
   virtual void resume() = 0;
   // When can_resume() may become true without any input, on the monotonic clock; UINT64_MAX: never.
   virtual uint64_t deadline_us() const = 0;
+  // For WaitReason::kMemory: the allowance that its command waits for.
+  virtual size_t awaited_bytes() const { return 0; }
 
  protected:
   ~Waiter() = default;
@@ -50,11 +53,18 @@ class TurnWaits {
     of(reason).push_back(waiter);
     ++size_;
   }
+  // For a command that has been first before, and keeps its place.
+  void add_first(Waiter* waiter, WaitReason reason) {
+    of(reason).insert(of(reason).begin(), waiter);
+    ++size_;
+  }
   void remove(Waiter* waiter, WaitReason reason) { size_ -= std::erase(of(reason), waiter); }
 
   bool empty() const { return size_ == 0; }
   // How many of them wait for other nodes, for a snapshot, or for the end of a pause.
   size_t blocked_count() const;
+  // Of the first command that waits for memory; 0 if there is none.
+  size_t awaited_bytes() const;
   // The earliest Waiter::deadline_us().
   uint64_t next_deadline() const;
   // Removes and returns the sessions that can resume.

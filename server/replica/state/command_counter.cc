@@ -44,6 +44,11 @@ void CommandCounter::uncount_call(const CommandSpec& spec) {
   if (stats.calls > 0) --stats.calls;  // CONFIG RESETSTAT may have come meanwhile
 }
 
+void CommandCounter::uncount_failed_call(const CommandSpec& spec) {
+  uncount_call(spec);
+  if (of(spec).failed > 0) --of(spec).failed;
+}
+
 // Counts an error by its code, the first word. Scripts can invent any codes, and each is kept until
 // CONFIG RESETSTAT. So codes that are too many or too long are counted together, and some bytes are
 // replaced: INFO has a colon after a code, and Prometheus rejects all metrics of a node if one

@@ -31,6 +31,7 @@ class CommandCounter {
   void count_call(const CommandSpec& spec, std::string_view reply);
   // Reverts the count of a call that was rolled back, or whose client blocks and will call again.
   void uncount_call(const CommandSpec& spec);
+  void uncount_failed_call(const CommandSpec& spec);
 
  private:
   Stats& stats_;

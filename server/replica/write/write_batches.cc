@@ -11,7 +11,7 @@ namespace raftkv::server {
 
 namespace {
 
-constexpr size_t kReservedBytesMax = size_t{256} << 10;
+constexpr size_t kReservedBytesMax = size_t{1280} << 10;
 // Beyond `entries_inflight_max`, further entries are proposed at this interval, up to
 // kSlowCommitInflightFactor times as many. Otherwise a write between distant nodes would take two
 // round trips.
@@ -41,16 +41,17 @@ WriteBatches::WriteBatches(Consensus& consensus, data::UndoLog& undo, Gates& gat
       is_held_(std::move(is_held)),
       group_commit_(consensus.options().commit_delay_us_max) {}
 
-BatchNumber WriteBatches::add(const ReplayInputs& replay_inputs, std::string_view records,
+BatchNumber WriteBatches::add(const ReplayInputs& replay_inputs, std::string& records,
                               data::UndoLog::Position begin, Writer* writer) {
   RAFTKV_CHECK(consensus_.leading(), "a write was batched on a node that is not the leader");
   RAFTKV_CHECK(batches_.empty() || begin == batches_.back().end || batches_.back().payload.empty(),
                "an item's changes do not directly follow those of the previous item");
   RAFTKV_CHECK(batches_.empty() || replay_inputs.time_us >= batches_.back().time_us,
                "an item's time is earlier than that of the previous batch");
+  const bool fills_batch = records.size() >= consensus_.options().batch_bytes;
   // An entry is replayed in one piece, so it must not gather many long commands.
   if (has_open() && !batches_.back().payload.empty() &&
-      replay_inputs.time_us > batches_.back().first_time_us + kBatchSpanUsMax) {
+      (fills_batch || replay_inputs.time_us > batches_.back().first_time_us + kBatchSpanUsMax)) {
     seal(batches_.back());
   }
   Batch& batch = open_batch(begin);
@@ -59,7 +60,12 @@ BatchNumber WriteBatches::add(const ReplayInputs& replay_inputs, std::string_vie
   if (before == 0 || batch.time_us != replay_inputs.time_us)
     append_replay_inputs(batch.payload, replay_inputs);
   batch.time_us = replay_inputs.time_us;
-  batch.payload.append(records);
+  if (fills_batch) [[unlikely]] {
+    records.insert(0, batch.payload);  // only the stamp
+    batch.payload = std::exchange(records, {});
+  } else {
+    batch.payload.append(records);
+  }
   prefetch_for_append(batch.payload);
   batch.end = undo_.savepoint();
   unproposed_bytes_ += batch.payload.size() - before;
@@ -90,7 +96,8 @@ void WriteBatches::begin_flush(Flush flush, data::UndoLog::Position begin) {
 
 BatchNumber WriteBatches::add_time(const ReplayInputs& replay_inputs) {
   if (!batches_.empty() && batches_.back().time_us >= replay_inputs.time_us) return newest_;
-  return add(replay_inputs, {}, undo_.savepoint(), nullptr);
+  std::string no_records;
+  return add(replay_inputs, no_records, undo_.savepoint(), nullptr);
 }
 
 WriteBatches::Batch& WriteBatches::open_batch(data::UndoLog::Position begin) {

@@ -38,8 +38,8 @@ class WriteBatches {
 
   // Adds the log records of a command, transaction or script that has just run at `replay_inputs`,
   // and whose undo records start at `begin`. `writer` is null for expiry and eviction. Returns the
-  // batch.
-  BatchNumber add(const ReplayInputs& replay_inputs, std::string_view records,
+  // batch. Records that fill a batch are moved out of `records` instead of being copied.
+  BatchNumber add(const ReplayInputs& replay_inputs, std::string& records,
                   data::UndoLog::Position begin, Writer* writer);
   // Call this before add() for FLUSHALL or FLUSHDB. It begins a new batch, so that the state before
   // that log entry has every earlier write.

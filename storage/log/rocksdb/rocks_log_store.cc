@@ -58,6 +58,8 @@ constexpr char kRestartNodeAdvice[] =
 // reads.
 constexpr std::chrono::seconds kDrainAfterLoss{2};
 
+constexpr size_t kLargeWriteBytesMin = size_t{8} << 20;
+
 rocksdb::Slice slice(const EntryKey& key) {
   return {key.data(), key.size()};
 }
@@ -163,7 +165,7 @@ class RocksLogStore::Impl {
   Result<LogMetadata> recover_metadata() const;
 
   // Writing.
-  PendingWriteBatch begin_write_batch() const;
+  PendingWriteBatch begin_write_batch(size_t payload_bytes = 0) const;
   void stage(const raft::DiskWrite& persist, PendingWriteBatch& draft) const;
   void stage_entries(const std::vector<raft::Entry>& entries, PendingWriteBatch& draft) const;
   void stage_deletions(raft::Index first, raft::Index last, PendingWriteBatch& draft) const;
@@ -172,6 +174,7 @@ class RocksLogStore::Impl {
   void adopt_batch_state(PendingWriteBatch& draft);
 
   void start_first_flush_if_due(size_t bytes);
+  void flush_memtables(bool wait);
   void sweep();
   std::string find_missing_file() const;
 
@@ -522,13 +525,25 @@ Result<> RocksLogStore::Impl::write(std::span<const raft::DiskWrite* const> batc
     return fatal("log writes are disabled after an earlier failure: " + failure_);
   }
   recovered_metadata_.reset();
-  PendingWriteBatch draft = begin_write_batch();
+  size_t payload_bytes = 0;
+  for (const raft::DiskWrite* persist : batch) {
+    for (const raft::Entry& entry : persist->entries) payload_bytes += entry.bytes();
+  }
+  // RocksDB limits the number of memtables, not their size. So a write that is much larger than a
+  // memtable waits until the earlier ones are flushed, and is then flushed at once.
+  const bool is_large = payload_bytes > std::max(2 * options_.memtable_bytes, kLargeWriteBytesMin);
+  if (is_large) flush_memtables(/*wait=*/true);
+  PendingWriteBatch draft = begin_write_batch(payload_bytes);
   for (const raft::DiskWrite* persist : batch) stage(*persist, draft);
   // So far only entries are staged. Any other write that needs a sync is a vote or a compaction.
   draft.only_compacts = draft.updates.Count() == 0 && draft.hard_state.term == hard_state_.term &&
                         draft.hard_state.vote == hard_state_.vote;
   if (draft.needs_sync) {
     Result<> committed = commit(draft);
+    if (committed && is_large) {
+      draft.updates = rocksdb::WriteBatch();  // the flush needs its memory
+      flush_memtables(/*wait=*/false);
+    }
     // A probe must not wait for space: the disk would count as stalled, which also stops reads.
     const auto compacts = [](const raft::DiskWrite* one) { return one->compaction.has_value(); };
     const bool only_probes = draft.only_compacts && std::ranges::none_of(batch, compacts);
@@ -551,11 +566,13 @@ Result<> RocksLogStore::Impl::compact_ahead(const raft::LogCompaction& compactio
   return {};
 }
 
-RocksLogStore::Impl::PendingWriteBatch RocksLogStore::Impl::begin_write_batch() const {
-  PendingWriteBatch draft;
-  draft.state = state_;
-  draft.hard_state = hard_state_;
-  return draft;
+RocksLogStore::Impl::PendingWriteBatch RocksLogStore::Impl::begin_write_batch(
+    size_t payload_bytes) const {
+  // A batch that outgrows its buffer is copied.
+  constexpr size_t kMetadataBytes = 512;
+  return {.updates = rocksdb::WriteBatch(payload_bytes + payload_bytes / 64 + kMetadataBytes),
+          .state = state_,
+          .hard_state = hard_state_};
 }
 
 void RocksLogStore::Impl::stage(const raft::DiskWrite& persist, PendingWriteBatch& draft) const {
@@ -679,9 +696,13 @@ Result<> RocksLogStore::Impl::commit(PendingWriteBatch& draft) {
 // when that is reached.
 void RocksLogStore::Impl::start_first_flush_if_due(size_t bytes) {
   bytes_until_first_flush_ -= std::min(bytes, bytes_until_first_flush_);
-  if (bytes_until_first_flush_ != 0) return;
+  if (bytes_until_first_flush_ == 0) flush_memtables(/*wait=*/false);
+}
+
+void RocksLogStore::Impl::flush_memtables(bool wait) {
+  if (!database_ || read_only_ || hit_disk_full_ || disk_full()) return;
   rocksdb::FlushOptions flush;
-  flush.wait = false;
+  flush.wait = wait;
   // If this fails, RocksDB's next write reports it.
   database_->db().Flush(flush, database_->families()).PermitUncheckedError();
 }

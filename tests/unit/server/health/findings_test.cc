@@ -39,6 +39,17 @@ TEST(Findings, TheSummaryHasTheAgesOfTheNewestAndOldestRestorePoints) {
               HasSubstr("newest restore point is 19 s old, and its oldest is 10 min old."));
 }
 
+TEST(Findings, AMaxmemoryThatDoesNotFitAMemberIsReportedWithTheSafeFigure) {
+  ClusterStatus cluster = cluster_of(3);
+  for (MemberStatus& member : cluster.members) {
+    member.report->usable_bytes = uint64_t{4} << 30;
+    member.report->memory_max_bytes = 900 << 20;
+  }
+  EXPECT_THAT(first(cluster).what, StartsWith("All is well"));
+  cluster.members[2].report->usable_bytes = 1 << 30;
+  EXPECT_THAT(first(cluster).what, HasSubstr("On n3, maxmemory is 900.00M, but only 742.00M"));
+}
+
 TEST(Findings, AConsumerGroupThatFallsBehindIsReported) {
   ClusterStatus cluster = cluster_of(3);
   cluster.change_streams = {{.rule = {.stream = "s", .bytes_max = 1000},

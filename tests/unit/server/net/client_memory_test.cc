@@ -99,6 +99,44 @@ TEST_F(ClientMemoryTest, LargeRequestsWaitForEachOther) {
   EXPECT_EQ(stats_.evicted_clients, 0u);
 }
 
+TEST_F(ClientMemoryTest, RequestsOfUnknownSizeDoNotDeadlock) {
+  options_.buffer_bytes_max = 16 << 20;
+  start();
+  const std::string part(600'000, 'a');
+  for (int i = 0; i < 40; ++i) connect();
+  for (const auto& client : sockets_)
+    client->send(request({"ECHO", "done", part, part, part, part, part, part}));
+  for (const auto& client : sockets_) EXPECT_TRUE(answers(*client, bulk("done")));
+  EXPECT_EQ(stats_.evicted_clients, 0u);
+  EXPECT_GT(stats_.memory_waits, 0u);
+}
+
+TEST_F(ClientMemoryTest, AClientThatTricklesIsDisconnectedOnlyIfOthersWait) {
+  options_.buffer_bytes_max = 16 << 20;
+  options_.hold_ms = 300;
+  options_.hold_stall_ms = UINT32_MAX;
+  start();
+  Socket& slow = connect();
+  slow.send("*1\r\n$12500000\r\n" + std::string(1 << 20, 'a'));
+  const auto trickle_until = [&](auto condition) {
+    return until([&] {
+      if (slow.all_sent() && stats_.evicted_clients == 0) slow.send("a");
+      return condition();
+    });
+  };
+  const uint64_t began_ms = now_ms();
+  ASSERT_TRUE(trickle_until([&] { return now_ms() > began_ms + 2 * options_.hold_ms; }));
+  Socket& large = connect();
+  Socket& small = connect();
+  EXPECT_EQ(stats_.evicted_clients, 0u);
+  large.send(request({"ECHO", "done", std::string(4 << 20, 'a')}));
+  ASSERT_TRUE(trickle_until([&] { return stats_.memory_waits != 0; }));
+  small.send(request({"ECHO", "small"}));
+  EXPECT_TRUE(answers(small, bulk("small")));
+  EXPECT_TRUE(trickle_until([&] { return large.incoming == bulk("done"); }));
+  EXPECT_EQ(stats_.evicted_clients, 1u);
+}
+
 TEST_F(ClientMemoryTest, AStalledRequestDoesNotDelayEachLargeOne) {
   options_.buffer_bytes_max = 16 << 20;
   start();

@@ -271,6 +271,79 @@ TEST_F(Memory, UnsentRepliesOfAllClientsCountTogether) {
   EXPECT_THAT(client.call("SRANDMEMBER set -5000"), StartsWith("*5000\r\n"));
 }
 
+// Unread replies leave about a megabyte, and a reply to kLargeRead takes five.
+class WaitingForMemory : public Memory {
+ protected:
+  static constexpr const char* kLargeRead = "SRANDMEMBER set -5000";
+
+  WaitingForMemory() {
+    client.call("SADD set " + std::string(1000, 'm'));
+    client.waits_for_memory = true;
+    while (node.replica().memory().allowance() > 2'000'000) {
+      readers.emplace_back(node).send("SRANDMEMBER set -500");
+      node.settle();
+    }
+  }
+  // Sends a command that must wait, and repeats it after the readers have left.
+  std::string call_after_wait(const std::vector<std::string_view>& words) {
+    EXPECT_EQ(client.session().execute(words), server::Execution::kWait);
+    node.settle();
+    EXPECT_TRUE(client.session().awaits_memory());
+    EXPECT_EQ(client.take(), "");
+    readers.clear();
+    node.settle();
+    EXPECT_TRUE(client.may_resume_called());
+    return call(words);
+  }
+
+  std::deque<Client> readers;
+};
+
+TEST_F(WaitingForMemory, AReadRunsWhenOtherRepliesHaveBeenSentAndCountsOnce) {
+  const uint64_t before = node.replica().stats().commands.at("srandmember").calls;
+  EXPECT_THAT(call_after_wait({"SRANDMEMBER", "set", "-5000"}), StartsWith("*5000\r\n"));
+  EXPECT_EQ(node.replica().stats().commands.at("srandmember").calls, before + 1);
+  EXPECT_EQ(node.replica().stats().commands.at("srandmember").failed, 0u);
+}
+
+TEST_F(WaitingForMemory, AScriptTakesEffectOnce) {
+  const char* script = "redis.call('INCR', 'n') return #redis.call('SRANDMEMBER', 'set', -5000)";
+  EXPECT_EQ(call_after_wait({"EVAL", script, "0"}), ":5000\r\n");
+  EXPECT_EQ(client.call("INCR n"), ":2\r\n");
+}
+
+TEST_F(WaitingForMemory, ATransactionTakesEffectOnce) {
+  for (const char* command : {"WATCH n", "MULTI", "INCR n", kLargeRead}) client.call(command);
+  EXPECT_THAT(call_after_wait({"EXEC"}), StartsWith("*2\r\n:1\r\n*5000\r\n"));
+}
+
+TEST_F(WaitingForMemory, ATransactionKeepsItsWatches) {
+  for (const char* command : {"WATCH n", "MULTI", "INCR n", kLargeRead}) client.call(command);
+  ASSERT_FALSE(client.send("EXEC"));
+  EXPECT_EQ(Client(node).call("SET n 7"), "+OK\r\n");
+  readers.clear();
+  EXPECT_EQ(client.call("EXEC"), "*-1\r\n");
+}
+
+TEST_F(WaitingForMemory, ASkippedReplyStaysSkipped) {
+  client.call("CLIENT REPLY SKIP");
+  EXPECT_EQ(call_after_wait({"SRANDMEMBER", "set", "-5000"}), "");
+  EXPECT_EQ(client.call("PING"), "+PONG\r\n");
+}
+
+TEST_F(WaitingForMemory, ACommandThatCannotFitByItselfFails) {
+  EXPECT_THAT(call_after_wait({"SRANDMEMBER", "set", "-1000000"}), stopped_by_ceiling());
+}
+
+TEST_F(WaitingForMemory, OnlySmallCommandsOvertakeAWaitingOne) {
+  ASSERT_FALSE(client.send(kLargeRead));
+  node.settle();
+  Client other(node);
+  other.waits_for_memory = true;
+  EXPECT_TRUE(other.send("SET small 1"));
+  EXPECT_FALSE(other.send("SRANDMEMBER set -400"));
+}
+
 TEST_F(Memory, AfterTheLimitIsLoweredClientsCanReadAndDelete) {
   node.replica().memory().limits().set_own(0);
   for (int i = 0; i < 10; ++i) client.call("SETRANGE k" + std::to_string(i) + " 9999999 x");

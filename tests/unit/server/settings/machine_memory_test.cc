@@ -74,14 +74,5 @@ TEST(UsableMemory, IsSomeAndNotMoreThanTheControlGroupsAllow) {
   EXPECT_LE(usable_memory(), control_group_limit());
 }
 
-TEST(SmallMachine, BuffersAreHalvedAtEachStepOfMemory) {
-  constexpr uint64_t kMiB = 1 << 20;
-  EXPECT_EQ(small_machine_divisor(3072 * kMiB), 1u);
-  EXPECT_EQ(small_machine_divisor(3072 * kMiB - 1), 2u);
-  EXPECT_EQ(small_machine_divisor(1536 * kMiB - 1), 4u);
-  EXPECT_EQ(small_machine_divisor(768 * kMiB - 1), 8u);
-  EXPECT_EQ(small_machine_divisor(kMiB), 8u);
-}
-
 }  // namespace
 }  // namespace raftkv::server
