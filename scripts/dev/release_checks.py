@@ -134,6 +134,8 @@ def all_checks():
     yield Check("soak", "memory", "scripts/dev/soak.sh {}", sizes=("--minutes 120", "--minutes 10 --speed 3"))
     # GitHub's runners have too little disk space.
     yield Check("scale-cluster", "memory", "scripts/dev/scale.sh cluster --gigabytes {}", sizes=(1.5, 0.4), images=())
+    yield Check("scale-cache", "memory", "scripts/dev/scale.sh cache --memory 1 && scripts/dev/scale.sh cache --memory {}",
+                ("root", "cgroup v1 or RAFTKV_CGROUP"), (4, 2), images=())
     yield Check("scale-single", "memory", "scripts/dev/scale.sh single --gigabytes {}", sizes=(10, 2), images=())
     yield Check("fuzz", "parsers", "scripts/dev/fuzz.sh {}", sizes=(600, 35))  # seconds for each target
     yield Check("migration", "migration", "scripts/dev/migration.sh --keys {0} && scripts/dev/migration.sh --cluster --keys {0}",

@@ -2,6 +2,7 @@
 
 import argparse
 import contextlib
+import itertools
 import os
 import re
 import shutil
@@ -14,13 +15,19 @@ from pathlib import Path
 
 from scripts.bench.disk import allocated_mib
 from scripts.bench.servers import RaftKV, RedisReplacement, key_count
+from tests.harness import rdb_payloads
+from tests.harness.burst import burst
 from tests.harness.cluster import BUILD_DIR, CLI, HOST, die_with_parent, until
 from tests.harness.large_data import Mixed, Strings, blocks_in
-from tests.harness.wire import ConnectionLost
+from tests.harness.memory_attacks import VALUES, Attackers, attacks
+from tests.harness.memory_limit import PARENT_GROUP, limit_memory
+from tests.harness.wire import ConnectionLost, ErrorReply
+from tests.scale.cache_load import SIZES, CacheClient
 from tests.scale.report import Report
 from tests.scale.steady_load import WRITERS, Writer
 
 GB = 1e9
+MIB = 1 << 20
 FULLNESS = 0.9  # of maxmemory
 # With eviction, even a brief excess over the limit leaves a lasting trace: a missing key.
 EVICTION = "--maxmemory-policy=allkeys-lru"
@@ -41,7 +48,7 @@ def is_loading(node):
 
 
 class Campaign:
-    """What both parts have in common. A subclass provides run_phases(). An exception ends the campaign, whereas it continues
+    """What all parts have in common. A subclass provides run_phases(). An exception ends the campaign, whereas it continues
     after Report.fail()."""
 
     def __init__(self, cluster, data, gigabytes):
@@ -198,11 +205,14 @@ class ThreeNodes(Campaign):
 
     # The checks
 
-    def check(self):
+    def wait_for_writers(self):
         for writer in self.writers:
             goal = writer.acknowledged + 2  # the second of these writes has not been sent yet
             self.wait(f"{writer.name} makes progress", lambda: writer.acknowledged >= goal or not writer.is_alive())
             assert writer.is_alive(), f"{writer.name} has stopped"
+
+    def check(self):
+        self.wait_for_writers()
         self.wait_ready(*self.cluster.nodes)
         for node in self.cluster.nodes:
             self.check_node(node, self.keys())
@@ -344,23 +354,129 @@ class ThreeNodes(Campaign):
         self.read_back(self.leader(), range(self.blocks))
 
 
+class FullCache(ThreeNodes):
+    """Keys are evicted all the time, and the kernel kills a node that exceeds its memory."""
+
+    PHASES = ("drift", "bursts", "hostile", "snapshots", "backup", "follower_snapshot", "leader_crash", "rolling_restart", "flush_refill")
+
+    def __init__(self, gibibytes, percent, flags, phases=PHASES):
+        self.memory = round(gibibytes * (1 << 30))
+        self.maxmemory = self.memory // 100 * percent
+        cluster = RaftKV(3, [f"--maxmemory={percent}%", EVICTION, *flags], single=True)
+        Campaign.__init__(self, cluster, None, self.maxmemory / GB)
+        self.phases, self.term = phases, None
+        self.numbers, self.sizes = itertools.count(), itertools.cycle(SIZES)
+        self.writers = [CacheClient(i, cluster.addresses, self.report) for i in range(WRITERS)]
+
+    def run(self):
+        with limit_memory(self.cluster.nodes, self.memory, control_groups=True):
+            return super().run()
+
+    def check(self):
+        self.wait_for_writers()
+        self.wait_ready(*self.cluster.nodes)
+        self.check_term()
+        for node in self.cluster.nodes:
+            assert raft_number(node, "snapshots_failed") == 0, f"a snapshot of {node} has failed"
+        peaks = ", ".join(f"{node.peak_resident_bytes() / self.memory:.0%}" for node in self.cluster.nodes)
+        self.report.say(f"the nodes have used at most {peaks} of their memory")
+
+    def add_keys(self, size):
+        """Adds this many bytes of values of one size. SETRANGE spares the time to send and log them."""
+        length = next(self.sizes)
+        with self.leader().connect(self.limit_s) as connection:
+            for _ in range(0, size, 4 * MIB):
+                writes = [("SETRANGE", f"cache:{next(self.numbers)}", length - 1, "x") for _ in range(4 * MIB // length)]
+                with self.report.timed_write("a pipeline of new keys"):
+                    errors = [reply for reply in connection.pipeline(writes) if isinstance(reply, ErrorReply)]
+                assert not errors, f"a write to the cache failed: {errors[0]}"
+
+    # The phases
+
+    def fill(self):
+        while int(self.leader().info("memory")["used_memory_dataset"]) < 0.99 * self.maxmemory:
+            self.add_keys(self.maxmemory // 32)
+            self.report.progress("filling the cache")
+
+    def drift(self):
+        for _ in SIZES:
+            self.add_keys(self.maxmemory // len(SIZES))
+
+    def bursts(self):
+        value, leader, follower = os.urandom(2 * MIB), self.leader(), self.cluster.followers()[0]
+        for address in (leader.address, (follower.host, follower.single_port)):
+            for command in (("SET", "options", value), ("HSET", "config", "data", value), ("HGET", "config", "data")):
+                with self.report.step(f"a burst of {command[0]}"):
+                    failures = burst(address, command, timeout=self.limit_s)
+                assert not failures, f"a burst of {command[0]} failed: {failures}"
+
+    def hostile(self):
+        clients = Attackers(self.cluster, seed=1)
+        # The usual list would not fit in the headroom of a small node.
+        values = {**VALUES, "list": ("RESTORE", "list", 0, rdb_payloads.list_of_text(150))}
+
+        def attack(names):
+            for name in names:
+                clients.ask([command for key, command in values.items() if clients.call("EXISTS", key) == 0])
+                clients.attack(name)
+                clients.ask([("DEL", "out", *clients.call("KEYS", "out*"))])
+                self.fill()
+
+        attack(attacks())
+        with clients.unread_replies(self.cluster.followers()):
+            attack(("sort", "temporary values", "writes in a script"))
+        with clients.unread_replies([clients.leader]):
+            attack(("large requests",))
+        clients.full_buffers()
+        clients.random_calls(10)
+
+    def snapshots(self):
+        """All nodes take one while the cache is replaced, so they must retain its old values."""
+        before = [raft_number(node, "snapshot_index") for node in self.cluster.nodes]
+        for node in self.cluster.nodes:
+            node.call("BGSAVE")  # it fails only if one is running already
+        self.drift()
+        for node, index in zip(self.cluster.nodes, before):
+            self.wait(f"{node} has taken a snapshot", lambda: raft_number(node, "snapshot_index") > index)
+
+    def backup(self):
+        archive = Path(self.cluster.home, "backup", "archive")
+        archive.mkdir(parents=True)
+        self.cli("backup", "--nodes", self.cluster.node_list, "--to", archive)
+
+    def flush_refill(self):
+        self.compare_replicas()
+        self.write(self.leader(), "FLUSHALL")
+        self.drift()
+
+    def read_all(self):
+        self.compare_replicas()
+
+
 def main():
     parser = argparse.ArgumentParser(prog="scripts/dev/scale.sh", allow_abbrev=False)
-    parser.add_argument("part", choices=("cluster", "single"))
+    parser.add_argument("part", choices=("cluster", "cache", "single"))
     parser.add_argument("--gigabytes", type=float)
-    parser.add_argument("--phases", nargs="+", choices=ThreeNodes.PHASES)
+    parser.add_argument("--memory", type=float, default=1)
+    parser.add_argument("--percent", type=int, default=70)
+    parser.add_argument("--phases", nargs="+", default=[])
     parser.add_argument("--dir", default=os.path.join(BUILD_DIR, "scale"))
     end = sys.argv.index("--") if "--" in sys.argv else len(sys.argv)
     options, flags = parser.parse_args(sys.argv[1:end]), sys.argv[end + 1 :]
     if options.gigabytes is not None and not 0.02 <= options.gigabytes <= 100:
         parser.error("--gigabytes must be between 0.02 and 100")
-    if options.phases and options.part != "cluster":
-        parser.error("--phases applies only to the part 'cluster'")
+    known = {"cluster": ThreeNodes.PHASES, "cache": FullCache.PHASES, "single": ()}[options.part]
+    if unknown := [name for name in options.phases if name not in known]:
+        parser.error(f"the part '{options.part}' has no phase '{unknown[0]}'")
+    if options.part == "cache" and PARENT_GROUP is None:
+        parser.error("the part 'cache' needs control groups: run it as root, and with cgroup v2 set RAFTKV_CGROUP")
+    phases = [name for name in known if not options.phases or name in options.phases]
     os.environ["RAFTKV_TEST_DIR"] = os.path.abspath(options.dir)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     if options.part == "cluster":
-        phases = [name for name in ThreeNodes.PHASES if not options.phases or name in options.phases]
         campaign = ThreeNodes(options.gigabytes or 1.5, flags, phases)
+    elif options.part == "cache":
+        campaign = FullCache(options.memory, options.percent, flags, phases)
     else:
         campaign = SingleNode(options.gigabytes or 10, flags)
     sys.exit(0 if campaign.run() else 1)
