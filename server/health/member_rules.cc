@@ -203,8 +203,9 @@ void diagnose_process(const std::string& who, const NodeReport& report, uint64_t
          fmt::format("A client has sent REPLICAOF to {}, which cannot follow another server. If "
                      "Sentinel has promoted a replica, both servers now accept writes.",
                      who),
-         "Run SENTINEL REMOVE on each Sentinel, and direct all clients to one server. The other "
-         "server may have writes that this one lacks."});
+         "Run SENTINEL REMOVE <master-name> on each Sentinel, and direct all clients to one "
+         "server. The other server may have writes that this one lacks. This warning clears "
+         "5 minutes after the last REPLICAOF."});
   }
   if (is_near_limit(report.resident_bytes, report.usable_bytes)) {
     all.push_back(

@@ -405,8 +405,8 @@ bool HealthMonitor::rejected_replicaof() {
   const bool rejected = replicaof_calls_.update(calls, now_us_, 10 * kHalfMinuteUs);
   LOG_IF(WARNING, rejected && !own_.rejected_replicaof)
       << "rejected REPLICAOF, because this node cannot follow another server. If Sentinel has "
-         "promoted a replica, both servers now accept writes: run SENTINEL REMOVE on each "
-         "Sentinel, and direct all clients to one server";
+         "promoted a replica, both servers now accept writes: run SENTINEL REMOVE "
+         "<master-name> on each Sentinel, and direct all clients to one server";
   return rejected;
 }
 

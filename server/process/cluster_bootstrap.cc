@@ -81,18 +81,20 @@ Result<> ClusterBootstrap::import_dump(std::shared_ptr<LoadMeter> meter,
     explain_native_start(config_);
   }
   RAFTKV_TRY(mark_redis_style(config_));
-  const auto report = RAFTKV_TRY(import_rdb(options));
+  const std::string advice = config_.import_rdb.empty() ? "" : advice_to_restore(config_);
+  const auto imported = import_rdb(options);
+  if (!imported) return make_error(imported.error().code, imported.error().text + advice);
   remove_imported_dump(config_.data_dir);
   if (config_.redis.keeps_files && !options.file.empty())
     RAFTKV_TRY(adopt_redis_data(config_, options));
-  if (report.ignored && config_.named() && !report.has_cluster) {
+  if (imported->ignored && config_.named() && !imported->has_cluster) {
     check_dump_for_founding(options);
-  } else if (report.ignored) {
+  } else if (imported->ignored) {
     events_.report(Severity::kWarning, "data",
                    fmt::format("--import_rdb={} is ignored, because this node already belongs to a "
                                "cluster. Remove the setting. To restore from this file, all nodes "
-                               "must start with empty data directories",
-                               options.file));
+                               "must start with empty data directories{}",
+                               options.file, advice));
   }
   return {};
 }

@@ -42,10 +42,15 @@ RedisFiles::Content convert(const storage::SnapshotFile& snapshot, storage::RdbT
     storage::SnapshotFileSource source(snapshot);
     // Redis and Valkey each have their own RDB form of field TTLs, but the same commands.
     const bool omits_field_ttls = as_aof && !server.supports(Feature::kFieldTtls);
-    auto caveats = RAFTKV_TRY(storage::rewrite_as_dump(source, server, write, omits_field_ttls));
-    has_commands = omits_field_ttls && caveats.erase(Feature::kFieldTtls) != 0;
-    for (const auto& [feature, key] : caveats)
-      LOG(WARNING) << "in Redis's files, the key " << key << " " << storage::caveat_of(feature);
+    const auto caveats =
+        RAFTKV_TRY(storage::rewrite_as_dump(source, server, write, omits_field_ttls));
+    has_commands = omits_field_ttls && caveats.contains(Feature::kFieldTtls);
+    for (const auto& [feature, key] : caveats) {
+      LOG(WARNING) << "in Redis's files, the key " << key << " "
+                   << (has_commands && feature == Feature::kFieldTtls
+                           ? "has field TTLs, which require Redis 7.4 or Valkey 9"
+                           : storage::caveat_of(feature));
+    }
     storage::SnapshotFileSource again(snapshot);
     return has_commands ? storage::write_field_ttls_as_commands(again, write) : Result<>();
   };
@@ -158,7 +163,8 @@ Result<> DumpService::apply_upkeep(const Upkeep& upkeep) {
       !invalidated && may_exist(files_.aof_path()) && !files_.aof_is_placeholder();
   RAFTKV_TRY(invalidated);
   if (!upkeep.append_only || upkeep.withdraws_dump) files_.remove_last_dump();
-  lacks_last_dump_ = !may_exist(files_.paths().last_dump());
+  // Until the first save after an import, that file has the data that the import has replaced.
+  lacks_last_dump_ = !may_exist(files_.paths().last_dump()) || record.saved.index == 1;
   RAFTKV_TRY(files_.store_record());
   return upkeep.withdraws_dump ? files_.withdraw_dump() : Result<>();
 }
@@ -211,6 +217,7 @@ void DumpService::advance_save() {
   if (dataset.diverged() || dataset.waits_to_skip())
     return finish_save(wrong("the data is not usable"));
   if (!save_->snapshot && !begin_snapshot()) return;
+  if (is_stopping()) limit_final_snapshot();
   const bool was_requested = replica_.snapshot_status().requested;
   if (!save_->snapshot->over(replica_)) {
     if (replica_.snapshot_status().requested != was_requested) turns_.request_turn();
@@ -237,9 +244,9 @@ bool DumpService::begin_snapshot() {
   if (lacks_writes) return false;
   const SnapshotStatus& status = replica_.snapshot_status();
   const bool adds_snapshot = status.index < applied && !status.in_progress && !status.requested;
+  const uint64_t bytes = replica_.dataset().snapshots().next_snapshot_bytes(replica_.state());
   if (adds_snapshot && !is_stopping() && !storage_.disk_full() &&
       !std::exchange(save_->has_room, true)) {
-    const uint64_t bytes = replica_.dataset().snapshots().next_snapshot_bytes(replica_.state());
     run_in_background(
         [bytes, directory = config_.data_dir] {
           return await_room(directory + "/snapshots", bytes, directory, LogReserve::kForWrites);
@@ -249,10 +256,26 @@ bool DumpService::begin_snapshot() {
         });
     return false;
   }
+  save_->estimated_bytes = bytes;
   save_->snapshot.emplace(replica_);
   // Writes in flight are counted already, but the snapshot may lack them.
   save_->writes = writes_ - (writes_ > saved_writes_ && !replica_.is_drained() ? 1 : 0);
   return true;
+}
+
+// Fails the snapshot as soon as it leaves too little space for Redis's files and for a restart. Up
+// to its estimated size, it frees as much in older files as it takes. But it may be much larger,
+// because COPY and scripts create data that is small in the log.
+void DumpService::limit_final_snapshot() {
+  SnapshotManager& snapshots = replica_.dataset().snapshots();
+  if (!snapshots.status().in_progress) return;
+  const uint64_t written = snapshots.bytes_written();
+  const uint64_t excess = written - std::min(written, save_->estimated_bytes);
+  const uint64_t files = save_->dump && save_->aof ? 2 : 1;
+  const std::string& data_dir = config_.data_dir;
+  if (check_room(data_dir, files * excess, data_dir, LogReserve::kForRestart)) return;
+  snapshots.abandon();
+  snapshots.refuse(replica_.state(), "the disk has too little space for the data and a restart");
 }
 
 void DumpService::write_files() {
@@ -318,6 +341,10 @@ void DumpService::finish_save(const Result<>& result) {
   if (stage_ == Stage::kFinalSave) {
     stage_ = Stage::kStopped;
     shutdown_outcome_ = result;
+    LOG_IF(WARNING,
+           result && !check_room(config_.data_dir, 0, config_.data_dir, LogReserve::kForWrites))
+        << "the disk is nearly full, so this node may refuse writes after a restart; free up disk "
+           "space";
   }
   LOG_IF(ERROR, !result) << "could not save Redis's files: " << result.error()
                          << ". The node's own data is not affected";
@@ -352,6 +379,9 @@ bool DumpService::begin_shutdown(ShutdownRequest::Save dump) {
   shutdown_outcome_ = {};
   required_index_ = replica_.consensus().status().last;
   LOG_IF(INFO, saves) << "saving Redis's files before exiting";
+  LOG_IF(WARNING, !saves && !wanted_upkeep().clustered && unsaved_writes() != 0)
+      << "exiting without saving " << files_.paths().dump << ", so Redis would not have the latest "
+      << "writes. Before you go back to Redis, start this node and stop it with SHUTDOWN SAVE";
   return saves;
 }
 

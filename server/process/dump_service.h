@@ -78,7 +78,8 @@ class DumpService final : public RedisDump {
     uint64_t writes = 0;   // writes_ when it began
     bool dump = true;
     bool aof = false;
-    bool has_room = false;  // for the snapshot
+    bool has_room = false;         // for the snapshot
+    uint64_t estimated_bytes = 0;  // of the snapshot
     std::optional<SaveWait> snapshot{};
   };
 
@@ -91,6 +92,7 @@ class DumpService final : public RedisDump {
   bool is_urgent() const;
   void advance_save();
   bool begin_snapshot();
+  void limit_final_snapshot();
   void write_files();
   void finish_save(const Result<>& result);
   void run_in_background(std::function<Result<>()> work,

@@ -496,6 +496,11 @@ Result<> RedisFiles::invalidate_aof() {
   }
   if (!is_placeholder) {
     RAFTKV_TRY(write_draft(path, path, text_content(kAofPlaceholder)));
+    // After a crash, the start must be able to tell this placeholder from a restored one.
+    if (!is_foreign && may_exist(path)) record_.aof.accept(aof_fingerprint());
+    record_.aof.pending = path == paths_.single_aof ? file_fingerprint(path + kDraftSuffix)
+                                                    : manifest_fingerprint(kAofPlaceholder);
+    if (!record_.aof.written.empty()) RAFTKV_TRY(store_record());
     RAFTKV_TRY(rename_draft(path));
   }
   // No dump is more recent than the base of the last stop.

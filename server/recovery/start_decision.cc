@@ -35,6 +35,11 @@ StartDecision decide_start(const StartFacts& facts) {
   if (facts.node == kNew || facts.node == kLost) return decide_first_start(facts);
   const bool has_aof = facts.appendonly.value_or(false) && facts.aof != kAbsent;
   const bool aof_differs = has_aof && (facts.aof == kChanged || facts.aof == kSkipped);
+  // Somebody has restored a copy of a running node's files. Its data can come only from a new dump.
+  const bool has_answer = facts.choice == StartFacts::Choice::kKeep ||
+                          (facts.choice == StartFacts::Choice::kImport && facts.dump == kChanged);
+  if (has_aof && facts.placeholder_is_foreign && facts.node == kSingle && !has_answer)
+    return {kRefusePlaceholder, true};
   if (facts.choice == StartFacts::Choice::kImport && facts.node != kClustered &&
       (aof_differs || facts.dump != kAbsent)) {
     return decide_import(facts, aof_differs);

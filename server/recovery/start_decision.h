@@ -31,7 +31,8 @@ struct StartFacts {
   File aof = File::kAbsent;
   bool has_unsaved_writes = false;  // that are in no file which this node has written or imported
   bool aof_is_in_use = false;
-  Choice choice = Choice::kNone;  // the operator's answer to an earlier refusal
+  bool placeholder_is_foreign = false;  // it has replaced the files of this node's last stop
+  Choice choice = Choice::kNone;        // the operator's answer to an earlier refusal
   // Of the file to import. Reading it is slow, so decide with kUsable first, and again afterwards.
   Content content = Content::kUsable;
 };

@@ -119,7 +119,7 @@ Result<Option> parse_option(const std::string& argument) {
   if (!argument.starts_with('-')) {
     return wrong(
         fmt::format("unexpected argument '{}'; pass settings as flags, or specify a settings file "
-                    "with --config=FILE (see --help)",
+                    "with --config=FILE. A redis.conf must be the first argument (see --help)",
                     argument));
   }
   const size_t begin = argument.starts_with("--") ? 2 : 1;

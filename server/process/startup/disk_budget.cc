@@ -119,15 +119,31 @@ Result<> check_room_for_saves(const RedisFiles& files, bool append_only,
     const uint64_t needed = total - std::min(total, reusable);
     const uint64_t free = volume.free_bytes();
     if (free >= needed) continue;
+    const std::string shares = fmt::format(
+        " ({} for the log, and the rest for {} copies of the data)", human_bytes(log_bytes), count);
     return make_error(
         ErrorCode::kDiskFull,
         fmt::format("the disk containing {} has {} of free space, but {} is needed to keep Redis's "
-                    "files current: {} for the log, and room for {} copies of the data, of about "
-                    "{} each; free up disk space, or use a larger disk",
+                    "files current{}; free up disk space, or use a larger disk",
                     volume.directory.lexically_normal().string(), human_bytes(free),
-                    human_bytes(needed), human_bytes(log_bytes), count, human_bytes(copy_bytes)));
+                    human_bytes(needed), needed > log_bytes ? shares : ""));
   }
   return {};
+}
+
+Result<> check_room(const std::string& path, uint64_t bytes, const std::string& data_dir,
+                    LogReserve reserve) {
+  const Volume volume(path);
+  const storage::LogSpace log = storage::log_space(log_options_for_machine());
+  uint64_t reserved = reserve == LogReserve::kForWrites ? log.for_writes : log.for_restart;
+  if (volume.device != Volume(data_dir).device) reserved = 0;
+  const uint64_t free = volume.free_bytes();
+  if (free >= reserved + bytes) return {};
+  return make_error(
+      ErrorCode::kDiskFull,
+      fmt::format(
+          "{} needs about {} of disk space, but only {} is free, and {} is reserved for the log",
+          path, human_bytes(bytes), human_bytes(free), human_bytes(reserved)));
 }
 
 Result<> await_room(const std::string& path, uint64_t bytes, const std::string& data_dir,
@@ -135,18 +151,10 @@ Result<> await_room(const std::string& path, uint64_t bytes, const std::string& 
   // Longer than it takes NodePersistence to notice a shortage, and give up the older snapshot.
   constexpr std::chrono::milliseconds kPause{1200};
   const Volume volume(path);
-  const storage::LogSpace log = storage::log_space(log_options_for_machine());
-  uint64_t reserved = reserve == LogReserve::kForWrites ? log.for_writes : log.for_restart;
-  if (volume.device != Volume(data_dir).device) reserved = 0;
-  uint64_t free = volume.free_bytes();
-  while (free < reserved + bytes) {
+  while (!check_room(path, bytes, data_dir, reserve)) {
+    const uint64_t before = volume.free_bytes();
     std::this_thread::sleep_for(kPause);
-    if (const uint64_t before = std::exchange(free, volume.free_bytes()); free > before) continue;
-    return make_error(
-        ErrorCode::kDiskFull,
-        fmt::format(
-            "{} needs about {} of disk space, but only {} is free, and {} is reserved for the log",
-            path, human_bytes(bytes), human_bytes(free), human_bytes(reserved)));
+    if (volume.free_bytes() <= before) return check_room(path, bytes, data_dir, reserve);
   }
   return {};
 }

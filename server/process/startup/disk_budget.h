@@ -28,8 +28,11 @@ Result<> check_room_for_saves(const RedisFiles& files, bool append_only,
 
 // What a save must leave free on the log's disk.
 enum class LogReserve : uint8_t { kForWrites, kForRestart };
-// Fails if adding `bytes` to the file `path` would use that reserve. Waits as long as the free
-// space is growing, because old snapshots and log files are deleted in the background.
+// Fails if adding `bytes` to the file `path` would use that reserve.
+Result<> check_room(const std::string& path, uint64_t bytes, const std::string& data_dir,
+                    LogReserve reserve);
+// Likewise, but waits as long as the free space is growing, because old snapshots and log files are
+// deleted in the background.
 Result<> await_room(const std::string& path, uint64_t bytes, const std::string& data_dir,
                     LogReserve reserve);
 

@@ -183,6 +183,7 @@ class RedisAdoption {
   Result<> load(bool only_checks);
   uint64_t import_bytes() const;
   Result<> check_disk_budget() const;
+  std::string advice_to_keep() const;
   std::unexpected<Error> refusal() const;
   std::string reason_for_refusal() const;
   Result<> carry_users_over();
@@ -245,7 +246,11 @@ void RedisAdoption::gather_facts(bool only_checks) {
   if (facts_.dump == File::kKnown && files_.dump_was_rewritten()) facts_.dump = File::kChanged;
   if (facts_.aof == File::kChanged && aof_print_ == record_.skipped_aof)
     facts_.aof = File::kSkipped;
-  if (files_.aof_is_placeholder()) facts_.aof = File::kPlaceholder;
+  if (files_.aof_is_placeholder()) {
+    facts_.placeholder_is_foreign =
+        facts_.aof != File::kKnown && !record_.aof.written.empty() && !has_just_imported_;
+    facts_.aof = File::kPlaceholder;
+  }
   // A follower has renamed its dump, and must not come back as a new, empty cluster.
   if (facts_.node == Node::kLost && may_exist(paths_.dump + kWithdrawnSuffix))
     facts_.dump = File::kKnown;
@@ -295,7 +300,11 @@ Result<> RedisAdoption::plan(bool only_checks) {
     decision_ = decide_start(facts_);
   }
   if (decision_.refuses()) return refusal();
-  return options_.check_room ? check_disk_budget() : Result<>();
+  if (options_.check_room) RAFTKV_TRY(check_disk_budget());
+  LOG_IF(INFO, only_checks && loaded_ != nullptr) << "a start would import " << subject();
+  LOG_IF(INFO, only_checks && facts_.node == Node::kNew && loaded_ == nullptr)
+      << "a start would import nothing, because " << paths_.dump << " does not exist";
+  return {};
 }
 
 // The size of the imported data as an RDB file, at most.
@@ -317,21 +326,39 @@ Result<> RedisAdoption::check_disk_budget() const {
   const auto imported = keeps_log ? std::nullopt : std::optional(import_bytes());
   const Result<> room = check_room_for_saves(files_, config_.redis.appendonly, imported);
   if (!has_data()) return room;
-  LOG_IF(WARNING, !room) << room.error();
   // The import's own check would come only after the old data is set aside.
-  return imported ? check_free_space(config_.data_dir, *imported) : Result<>();
+  if (const auto fits = imported ? check_free_space(config_.data_dir, *imported) : Result<>();
+      !fits) {
+    return make_error(
+        fits.error().code,
+        fmt::format("could not import {}, which creates a new node beside the old data: {}. You "
+                    "may delete any preserved copies that you no longer need: {}.original*, "
+                    "{}.original* and {}/removed-*. {}",
+                    subject(), fits.error().text, paths_.dump, paths_.single_aof, config_.data_dir,
+                    advice_to_keep()));
+  }
+  LOG_IF(WARNING, !room) << room.error();
+  return {};
+}
+
+std::string RedisAdoption::advice_to_keep() const {
+  return fmt::format("To keep this node's data, run 'touch {}'. Then start the node again",
+                     shell_word(own_path(kKeepChoice)));
 }
 
 std::unexpected<Error> RedisAdoption::refusal() const {
   std::string text = reason_for_refusal();
   if (!has_data() || decision_.action == Action::kRefuseRunningRedis) return wrong(text);
-  if (decision_.action != Action::kRefuseUnusable) {
+  if (decision_.action == Action::kRefusePlaceholder) {
+    text += fmt::format(
+        ". To import that dump and set this node's data aside, run 'cp {} {} && touch {}'",
+        shell_word(paths_.last_dump()), shell_word(paths_.dump),
+        shell_word(own_path(kImportChoice)));
+  } else if (decision_.action == Action::kRefuseConflict) {
     text += fmt::format(". To import the file and set this node's data aside, run 'touch {}'",
                         shell_word(own_path(kImportChoice)));
   }
-  return wrong(
-      fmt::format("{}. To keep this node's data, run 'touch {}'. Then start the node again", text,
-                  shell_word(own_path(kKeepChoice))));
+  return wrong(text + ". " + advice_to_keep());
 }
 
 std::string RedisAdoption::reason_for_refusal() const {
@@ -350,6 +377,12 @@ std::string RedisAdoption::reason_for_refusal() const {
           "again, or move {0} elsewhere to start without data",
           subject(), config_.data_dir, paths_.import_marker());
     case Action::kRefusePlaceholder:
+      if (has_data()) {
+        return fmt::format(
+            "{} has no data, because it was copied from a running node. Such a copy may have a "
+            "dump as {}",
+            subject(), paths_.last_dump());
+      }
       return fmt::format(
           "{} has no data, because it belongs to a RaftKV node that is running or has crashed. "
           "Restore that node's data directory as {}, or give each instance its own appendfilename. "
@@ -454,6 +487,8 @@ void RedisAdoption::accept_files() {
     record_.saved = {};
     if (record_.server.version == 0) identify_server();
   }
+  // That dump was restored, so it may not be of this node's data.
+  if (facts_.placeholder_is_foreign && config_.redis.appendonly) files_.remove_last_dump();
   record_.dump.accept(dump_print_);
   if (config_.redis.appendonly) {
     record_.aof.accept(aof_print_);
@@ -541,6 +576,16 @@ void explain_native_start(const Config& config) {
       "{0} is not loaded, because {1}. To replace the node's data with "
       "that file, stop the node, move {2} elsewhere, and add --import_rdb={0}",
       dump, reason, config.data_dir);
+}
+
+std::string advice_to_restore(const Config& config) {
+  if (!config.redis.adopts_data || !may_exist(config.data_dir + kRedisFileRecord)) return "";
+  const RedisOptions& redis = config.given.redis();
+  return fmt::format(
+      ". To restore it on a single node instead, stop the node, run 'cp {} {} && touch {}', and "
+      "start the node without --import_rdb",
+      shell_word(config.import_rdb), shell_word(redis.in_dir(redis.dbfilename)),
+      shell_word(config.data_dir + kImportChoice));
 }
 
 Result<RedisFiles> open_redis_files(const Config& config) {

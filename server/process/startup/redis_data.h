@@ -2,6 +2,8 @@
 // its decision. These functions block. Their errors are for the operator.
 #pragma once
 
+#include <string>
+
 #include "base/error.h"
 #include "server/recovery/import_rdb.h"
 #include "server/recovery/redis_files.h"
@@ -14,6 +16,9 @@ bool has_redis_style_directory(const Config& config);
 Result<> mark_redis_style(const Config& config);
 // Logs why a single node, whose command line may have been meant for Redis, does not replace it.
 void explain_native_start(const Config& config);
+// A sentence to append to a message that rejects --import_rdb. Empty unless the node has already
+// replaced Redis.
+std::string advice_to_restore(const Config& config);
 
 // The remaining functions are only for a node with RedisStart::keeps_files.
 Result<RedisFiles> open_redis_files(const Config& config);

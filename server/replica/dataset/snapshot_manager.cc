@@ -316,6 +316,7 @@ void SnapshotManager::remove_old_files() {
 void SnapshotManager::abandon() {
   if (job_ == nullptr || abandoned_) return;
   job_->abandon();
+  trigger_.failed();
   abandoned_ = true;
   status_.in_progress = false;
 }

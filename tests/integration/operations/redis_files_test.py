@@ -90,6 +90,7 @@ class Dumps(WithFiles):
             self.assertEqual([call("SAVE"), call("SET", "x", 2)], ["OK", "OK"])
         self.assertEqual((self.home / "dump.rdb.original-2").read_text(), "overwritten in place")
         self.assertIn("kept as dump.rdb.original-2", node.log())
+        self.assertIn("stop it with SHUTDOWN SAVE", node.log())
         with self.redis() as redis:
             self.assertEqual(redis.call("GET", "x"), b"1", "without save points, a stop writes no dump")
 
@@ -211,6 +212,21 @@ class ChangedFiles(WithFiles):
                 with self.running("--save", ""):
                     self.assertEqual([call("KEYS", "*"), call("AUTH", "alice", "x")], [keys, "OK"])
         self.assertTrue((self.home / "raftkv-data/removed-1/log").is_dir())
+
+    def test_a_check_names_the_file_to_import(self):
+        self.assertIn("would import nothing, because dump.rdb", self.run_to_end("--check_config").stdout)
+        self.leave_redis_data()
+        self.assertIn("would import dump.rdb", self.run_to_end("--check_config").stdout)
+        self.assertIn("must be the first argument", self.refusal("--check_config", self.write("redis.conf")))
+
+    def test_import_rdb_on_an_existing_node_explains_how_to_restore(self):
+        self.leave_redis_data().rename(self.home / "backup.rdb")
+        with self.running():
+            self.assertEqual(call("SET", "own", 1), "OK")
+        self.follow(self.refusal("--import_rdb=backup.rdb"), "restore it")
+        with self.running():
+            self.assertEqual(call("KEYS", "*"), [b"jobs"])
+        self.assertIn(".import-redis-files', and start", self.start("--import_rdb=backup.rdb").log())
 
     def test_a_choice_that_outlives_its_import_is_not_applied_again(self):
         with self.running():
@@ -439,6 +455,41 @@ class AppendOnlyFiles(WithFiles):
         shutil.copy(self.home / "copy/appendonlydir" / link.name, self.home / "copy/dump.rdb")
         self.start(*AOF, "--dir", "copy")
         self.assertEqual(call("DBSIZE"), 2)
+
+    def test_a_running_nodes_directory_is_noticed_when_it_is_restored(self):
+        directory, copy = self.home / "appendonlydir", self.home / "copy"
+        with self.running(*AOF):
+            self.assertEqual([call("SET", "x", "backed up"), call("SAVE")], ["OK", "OK"])
+            shutil.copytree(directory, copy)
+            self.assertEqual(call("SET", "x", "later"), "OK")
+        for choice, value in ("keep", b"later"), ("import", b"backed up"):
+            shutil.rmtree(directory)
+            shutil.copytree(copy, directory)
+            said = self.assert_refused("copied from a running node", *AOF)
+            if choice == "import":
+                (self.home / "raftkv-data/.import-redis-files").touch()
+                self.assert_refused("copied from a running node", *AOF)  # dump.rdb is not the backup
+            self.follow(said, choice)
+            with self.running(*AOF):
+                self.assertEqual(call("GET", "x"), value)
+                until(lambda: persistence()["rdb_saves"] != "0", 30, "the last dump is replaced")
+
+    def test_the_nodes_own_placeholder_is_accepted_after_a_crash(self):
+        with self.running(*AOF):
+            self.assertEqual(call("SET", "x", 1), "OK")
+        # The start then fails to remove the base, after it has replaced the manifest.
+        base = self.home / "appendonlydir/appendonly.aof.raftkv.base.rdb"
+        if subprocess.run(["mount", "--bind", base, base], capture_output=True).returncode:
+            self.skipTest("this user cannot mount a file")
+        try:
+            node = self.start(*AOF)
+            node.kill()
+            node.wait()
+        finally:
+            subprocess.run(["umount", "--lazy", base], check=True)
+        self.assertIn("could not remove", node.log())
+        self.start(*AOF)
+        self.assertEqual(call("GET", "x"), b"1")
 
     def test_no_key_expires_during_the_replay(self):
         lines = ["SET kept 1 PXAT 5", "INCR kept", "PERSIST kept", "SET gone 1", "PEXPIREAT gone 5", "INCR gone"]

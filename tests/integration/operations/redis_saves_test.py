@@ -164,6 +164,31 @@ class DiskBudget(Saving):
         self.assertIn("is needed to keep Redis's files current", self.run_to_end("--check_config").stdout)
         self.assertIn("is needed to keep Redis's files current", self.start().log())
 
+    def test_a_later_import_that_does_not_fit_offers_a_way_out(self):
+        with self.running():
+            self.assertEqual(call("SET", "own", 1), "OK")
+        self.leave_redis_data()
+        self.leave_free(450)
+        said = self.refusal()
+        self.assertEqual(said.count("of free space"), 1, said)
+        self.assertIn("dump.rdb.original*", said)
+        self.follow(said, "keep")
+        self.start()
+        self.assertEqual(call("KEYS", "*"), [b"own"])
+
+    def test_a_stop_gives_up_a_snapshot_that_is_much_larger_than_the_log(self):
+        node = self.start()
+        with Connection((HOST, 6379), SECONDS) as client:
+            fill(client, 1)
+            self.assertEqual(client.pipeline([("COPY", 0, number) for number in range(1, 180)]), [1] * 179)
+        until(lambda: len(list(self.home.glob("raftkv-data/log/*spare*"))) == 2, 30, "the log has its full size")
+        self.leave_free(400)
+        self.assertEqual(call("SHUTDOWN"), FAILED)
+        until(lambda: call("SET", "x", 1) == "OK", 30, "writes are accepted")
+        node.terminate()
+        self.assertEqual(node.wait(SECONDS), 1)
+        self.assertGreater(shutil.disk_usage(self.home).free, 384 << 20)
+
     def test_append_only_files_count_with_all_their_parts(self):
         with self.redis(*AOF) as redis:
             fill(redis, 20)
@@ -183,6 +208,7 @@ class DiskBudget(Saving):
         self.leave_free(211)
         self.assertRaises(ConnectionLost, call, "SHUTDOWN")
         self.assertEqual(node.wait(SECONDS), 0)
+        self.assertIn("may refuse writes after a restart", node.log())
         with self.redis() as redis:
             self.assertEqual(redis.call("GET", "x"), b"1")
         self.start()
@@ -237,9 +263,17 @@ class BackupJobs(Saving):
         self.mount("-t", "tmpfs", "tmpfs", at=self.home / "appendonlydir")
         self.check_copies_of_the_append_only_directory()
 
-    def test_a_base_with_commands_does_not_become_the_last_dump(self):
+    def test_an_import_replaces_the_last_dump(self):
         with self.running(*self.NO_SAVE_POINTS):
+            self.assertEqual([call("SET", "restored", 1), call("SAVE"), call("RENAME", "restored", "discarded")], ["OK"] * 3)
+        self.write("raftkv-data/.import-redis-files")
+        self.start(*self.NO_SAVE_POINTS)
+        self.assertIn(b"restored", self.last_dump())
+
+    def test_a_base_with_commands_does_not_become_the_last_dump(self):
+        with self.running(*self.NO_SAVE_POINTS) as node:
             self.assertEqual([call("HSET", "hash", "field", 1), call("HEXPIRE", "hash", 100_000, "FIELDS", 1, "field")], [1, [1]])
+        self.assertIn("require Redis 7.4 or Valkey 9", node.log())
         self.assertIn(b"HPEXPIREAT", (self.home / "appendonlydir/appendonly.aof.raftkv.base.rdb").read_bytes())
         with self.running(*self.NO_SAVE_POINTS):
             (self.home / self.write("copy/dump.rdb")).write_bytes(self.last_dump())

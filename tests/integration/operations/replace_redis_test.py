@@ -280,7 +280,7 @@ class Sentinel(InFolder):
             self.assertIn("REPLICAOF not allowed", str(demote(client)))
         until(lambda: "SENTINEL REMOVE" in node.log(), 30, "the log has the advice")
         doctor = subprocess.run([CLI, "doctor", "--nodes", f"{HOST}:6379"], capture_output=True, text=True, timeout=SECONDS)
-        self.assertRegex(doctor.stdout, r"(?s)REPLICAOF.*SENTINEL\s+REMOVE")
+        self.assertRegex(doctor.stdout, r"(?s)REPLICAOF.*SENTINEL\s+REMOVE\s+<master-name>.*clears")
 
     def test_a_rejected_replicaof_is_reported(self):
         self.check_report(lambda client: client.call("REPLICAOF", HOST, 6380))
