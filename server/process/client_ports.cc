@@ -77,6 +77,11 @@ Result<> ClientPorts::bind_other_ports(Host& host, const BindHosts& hosts) {
   if (!default_port && config_.redis.only_standalone && !standalone_->listens())
     return default_port;
   if (!default_port) LOG(WARNING) << default_port.error() << ". Continuing without this port";
+  lacks_default_port_ = !default_port;
+  LOG_IF(INFO,
+         default_port && config_.redis.is_confined && !config_.redis.default_listeners.empty())
+      << "port 6379 accepts only local clients, because the node's first start had RaftKV's own "
+         "flags; to accept remote clients, add '--port 6379' or --bind";
   loading_replies_from_us_ = host.node.started_monotonic_us() + loading_reply_delay_us();
   write_address_file(config_);
   owes_ready_line_ = default_port && standalone_->listens();

@@ -82,6 +82,8 @@ class ClientPorts final : public ClientRegistry {
   ClientBuffers buffers() const override { return listener_->buffers(); }
   size_t proxied_count() const override { return standalone_->proxied(); }
   bool kill(uint64_t id) override { return listener_->kill(id); }
+  // True if bind_other_ports() has continued without port 6379.
+  bool lacks_default_port() const { return lacks_default_port_; }
 
  private:
   struct Hold {
@@ -109,6 +111,7 @@ class ClientPorts final : public ClientRegistry {
   bool serves_proxied_ = false;  // under the consensus lock: as of the last turn
   uint64_t loading_replies_from_us_ = 0;  // UINT64_MAX once a leader has been known
   bool serves_provisionally_ = false;
+  bool lacks_default_port_ = false;
   bool owes_ready_line_ = false;
   int draining_ports_ = 0;  // after stop(): those that still have connections
 };

@@ -164,7 +164,7 @@ Result<> DumpService::apply_upkeep(const Upkeep& upkeep) {
   RAFTKV_TRY(invalidated);
   if (!upkeep.append_only || upkeep.withdraws_dump) files_.remove_last_dump();
   // Until the first save after an import, that file has the data that the import has replaced.
-  lacks_last_dump_ = !may_exist(files_.paths().last_dump()) || record.saved.index == 1;
+  lacks_last_dump_ = !may_exist(files_.paths().last_dump()) || record.saved.index == kImportIndex;
   RAFTKV_TRY(files_.store_record());
   return upkeep.withdraws_dump ? files_.withdraw_dump() : Result<>();
 }
@@ -278,6 +278,12 @@ void DumpService::limit_final_snapshot() {
   snapshots.refuse(replica_.state(), "the disk has too little space for the data and a restart");
 }
 
+// `writes_` does not count the writes that an earlier process has saved.
+bool DumpService::may_keep_foreign_dump() const {
+  return is_stopping() && !is_dump_demanded_ && writes_ == 0 &&
+         files_.record().saved.index <= kImportIndex;
+}
+
 void DumpService::write_files() {
   const SnapshotManager& snapshots = replica_.dataset().snapshots();
   const SavedPosition position{snapshots.shard_id(), snapshots.newest().index};
@@ -286,7 +292,7 @@ void DumpService::write_files() {
   if (!snapshot) return finish_save(std::unexpected(snapshot.error()));
   const LogReserve reserve = is_stopping() ? LogReserve::kForRestart : LogReserve::kForWrites;
   const auto work = [this, position, reserve, file = *snapshot, dump = save_->dump,
-                     aof = save_->aof, may_yield = is_stopping() && writes_ == 0,
+                     aof = save_->aof, may_yield = may_keep_foreign_dump(),
                      last_dump = saves_beside_aof() && !is_stopping()]() -> Result<> {
     const RedisPaths& paths = files_.paths();
     // The snapshot is converted only once. Further files are copies of the first, unless that has
@@ -307,7 +313,7 @@ void DumpService::write_files() {
     // imports.
     if (may_yield && files_.dump_is_unknown()) {
       LOG(WARNING) << "leaving " << paths.dump << " unchanged, because another program has written "
-                   << "it, and this node has had no writes";
+                   << "it, and this node has never had a write";
       return {};
     }
     RAFTKV_TRY(files_.write_dump(content_for(paths.dump), position));
@@ -371,6 +377,7 @@ bool DumpService::begin_shutdown(ShutdownRequest::Save dump) {
   using enum ShutdownRequest::Save;
   cancelled_ = save_.has_value();
   turns_.request_turn();
+  is_dump_demanded_ = dump == kAlways;
   dumps_at_shutdown_ =
       dump == kAlways || (dump == kAsConfigured && !config_.redis.save_points.empty());
   // The other members go on without this node, so its files would be outdated at once.

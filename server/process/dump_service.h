@@ -93,6 +93,7 @@ class DumpService final : public RedisDump {
   void advance_save();
   bool begin_snapshot();
   void limit_final_snapshot();
+  bool may_keep_foreign_dump() const;
   void write_files();
   void finish_save(const Result<>& result);
   void run_in_background(std::function<Result<>()> work,
@@ -138,6 +139,7 @@ class DumpService final : public RedisDump {
   uint64_t saved_writes_ = 0;
 
   Stage stage_ = Stage::kServing;
+  bool is_dump_demanded_ = false;  // by SHUTDOWN SAVE
   bool dumps_at_shutdown_ = false;
   Result<> shutdown_outcome_;
 };

@@ -166,6 +166,7 @@ Result<> Server::open_data() {
   std::optional<RedisFiles> redis_files;
   if (config_.redis.keeps_files) {
     redis_files = RAFTKV_TRY(open_redis_files(config_));
+    redis_files->record().overlapped |= client_ports_.lacks_default_port();
     fit_memory_limit(config_, redis_files->record().may_lower_maxmemory);
   }
   RAFTKV_TRY(start_replica());

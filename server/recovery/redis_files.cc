@@ -61,6 +61,7 @@ void for_each_record_field(RedisFileRecord& record, auto visit) {
   visit("clustered", record.clustered);
   visit("may-lower-maxmemory", record.may_lower_maxmemory);
   visit("short-backlens", record.server.has_short_backlens);
+  visit("overlapped", record.overlapped);
 }
 
 // Hashes the size and both ends. That suffices because an RDB file ends with its checksum, and
@@ -415,6 +416,7 @@ Result<> RedisFiles::preserve_dump() {
       paths_.dump, [this](const std::string& name) { return is_durable_copy(paths_.dump, name); });
   if (!may_exist(original)) RAFTKV_TRY(link_or_copy(paths_.dump, original));
   preserved_dump_ = print;
+  record_.overlapped |= print != record_.dump.seen;
   LOG(WARNING) << "replacing " << paths_.dump << "; the original is kept as " << original
                << (print == record_.dump.seen
                        ? ""

@@ -52,6 +52,9 @@ struct KnownVersions {
   }
 };
 
+// The log index of imported data. All writes come after it.
+inline constexpr uint64_t kImportIndex = 1;
+
 // A position in the log with this shard ID.
 struct SavedPosition {
   std::string shard_id{};
@@ -69,6 +72,8 @@ struct RedisFileRecord {
   storage::RdbTarget server{};  // that this node has replaced
   bool clustered = false;       // the node has or has had other members or shards
   bool may_lower_maxmemory = false;  // false in a directory that release 1.2 has filled
+  // A Redis may have run beside this node, so its files may lack writes that the node has saved.
+  bool overlapped = false;
 };
 
 // What the start of an RDB file says about its writer. The version is 0 if it is not such a file.

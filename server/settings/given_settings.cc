@@ -213,7 +213,7 @@ Result<> GivenSettings::read_flag(std::span<const TranslatedArguments::Argument>
   Option option = RAFTKV_TRY(parse_option(argument.text));
   const SettingSpec* const spec = option.setting;
   // A check must judge the same kind of start as the command line without it.
-  if (!argument.translated && option.name != "check_config") own_flags_.insert(option.name);
+  has_own_flags_ |= !argument.translated && option.name != "check_config";
   if (spec != nullptr && spec->kind == SettingSpec::Kind::kSecret && !argument.translated) {
     return wrong(fmt::format(
         "--{0}=... is not accepted, because command lines are visible to all users of this "

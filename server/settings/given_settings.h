@@ -7,7 +7,6 @@
 
 #include <cstddef>
 #include <map>
-#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -41,11 +40,8 @@ class GivenSettings {
   // The cluster-wide settings, as SharedSettings::exact_text() formats them.
   const Values& cluster_wide() const { return cluster_wide_; }
   const RedisOptions& redis() const { return redis_; }
-  // True if any flag, or the named setting, is not written as redis-server would accept it.
-  bool has_own_syntax() const { return !own_flags_.empty(); }
-  bool has_own_syntax(std::string_view name) const {
-    return own_flags_.contains(name) || lines_.contains(name);
-  }
+  // True if any flag is not written as redis-server would accept it.
+  bool has_own_flags() const { return has_own_flags_; }
   bool is_in_image() const { return !image_flags_.empty(); }
   const std::string& file() const { return file_; }  // empty: none
   // The error's text, preceded by the file and line number if its setting comes from a file.
@@ -69,7 +65,7 @@ class GivenSettings {
   void read_image_flags();
 
   RedisOptions redis_;
-  std::set<std::string, std::less<>> own_flags_;
+  bool has_own_flags_ = false;
   Values command_line_;  // including those of a redis.conf
   Values locations_;     // of these, as in TranslatedArguments
   Values image_flags_;

@@ -36,6 +36,10 @@ Result<uint16_t> parse_tcp_port(std::string_view value) {
   return wrong("expected a number from 0 to 65535");
 }
 
+bool concerns_only_daemon(std::string_view name) {
+  return name == "daemonize" || name == "logfile" || name == "pidfile" || name == "supervised";
+}
+
 bool takes_several_values(const SettingSpec& spec) {
   return spec.kind == SettingSpec::Kind::kOutputLimits ||
          spec.kind == SettingSpec::Kind::kPercentiles;
@@ -107,6 +111,8 @@ size_t RedisTranslator::read_option(std::span<const std::string> arguments) {
     return 1;
   }
   redis_.used |= !is_setting || name == "requirepass";
+  redis_.implies_replacement |=
+      name == "requirepass" || (rule->outcome == Outcome::kProcess && !concerns_only_daemon(name));
   redis_.secret_in_arguments |= name == "user" || name.ends_with("pass") || name.ends_with("auth");
   if (rest.starts_with(' ')) {
     read_line(first.substr(2), "");
@@ -134,7 +140,7 @@ size_t RedisTranslator::read_option(std::span<const std::string> arguments) {
 }
 
 Result<> RedisTranslator::read_file(const std::string& path) {
-  redis_.used = true;
+  redis_.used = redis_.implies_replacement = true;
   if (++files_read_ > kConfigFilesMax) return wrong("too many files are included");
   const auto text = settings_text::read(path);
   if (!text) return wrong(fmt::format("could not read '{}': {}", path, text.error().text));

@@ -15,6 +15,8 @@ namespace raftkv::server {
 struct RedisOptions {
   bool used = false;  // there is a redis.conf, or a directive that is not a flag of RaftKV
   std::string file;   // the redis.conf; empty: none
+  // Like `used`, but counts only the directives about data, addresses or access.
+  bool implies_replacement = false;
   bool read_from_pipe = false;       // so a restarted process cannot read the configuration again
   bool secret_in_arguments = false;  // the command line may contain a password
   std::optional<uint16_t> port;

@@ -38,9 +38,10 @@ std::vector<std::string> redis_bind_hosts(const Config& config,
 void plan_redis_listeners(Config& config, const std::vector<std::string>& hosts,
                           bool opens_default_port) {
   const RedisOptions& redis = config.given.redis();
-  const auto add = [&](std::vector<ListenRequest>& listeners, uint16_t port, bool is_tls_port) {
+  const auto add = [&](std::vector<ListenRequest>& listeners, const std::vector<std::string>& on,
+                       uint16_t port, bool is_tls_port) {
     if (port == 0) return;
-    for (const std::string& host : hosts) {
+    for (const std::string& host : on) {
       listeners.push_back({.host = host,
                            .port = port,
                            .purpose = "clients",
@@ -49,10 +50,12 @@ void plan_redis_listeners(Config& config, const std::vector<std::string>& hosts,
                            .plaintext = !is_tls_port && redis.tls_port != 0});
     }
   };
-  add(config.redis.listeners, redis.tls_port, true);
-  add(config.redis.listeners, redis.port.value_or(0), false);
+  add(config.redis.listeners, hosts, redis.tls_port, true);
+  add(config.redis.listeners, hosts, redis.port.value_or(0), false);
   if (opens_default_port && !redis.port && redis.tls_port != kDefaultRedisPort) {
-    add(config.redis.default_listeners, kDefaultRedisPort, false);
+    const std::vector<std::string> loopback = {"127.0.0.1"};
+    add(config.redis.default_listeners, config.redis.is_confined ? loopback : hosts,
+        kDefaultRedisPort, false);
   }
   if (redis.tls_port != 0) config.tls.mode = TlsMode::kRequire;
 }
@@ -95,26 +98,10 @@ bool names_directory_or_cluster(const Config& config) {
          config.replica.shard != 1;
 }
 
-// In the image, or with a directive that only Redis has, remote clients are always expected.
-bool expects_remote_clients(const GivenSettings& given) {
-  return given.redis().used || given.is_in_image();
-}
-
-// The rule for a new data directory. RaftKV's spelling of protected_mode is excluded, because it
-// refers to ports on the loopback interface, whereas port 6379 is on all interfaces.
-bool is_redis_style(const Config& config) {
-  return !names_directory_or_cluster(config) &&
-         (expects_remote_clients(config.given) || !config.given.has_own_syntax("protected_mode"));
-}
-
-// Earlier releases confined such a command line to loopback, so its intent is unknown.
-bool would_open_to_network(const Config& config, const RedisSurroundings& surroundings) {
-  const GivenSettings& given = config.given;
-  const bool has_password = !config.requirepass.empty() || !config.requirepass_file.empty();
-  const bool has_chosen_interface = !config.unparsed.listen.empty();
-  return given.has_own_syntax() && !expects_remote_clients(given) && !has_chosen_interface &&
-         !config.redis.default_listeners.empty() &&
-         (surroundings.acl_file_has_nopass || (!config.clients.protected_mode && !has_password));
+// Release 1.3 kept such a command line on the loopback interface. Protected mode is no substitute,
+// because a later start or a client may turn it off, or add a user without a password.
+bool implies_loopback(const GivenSettings& given) {
+  return given.has_own_flags() && !given.redis().implies_replacement && !given.is_in_image();
 }
 
 // Gives each instance in `dir` its own data directory. Release 1.2 used `usual` for all.
@@ -137,7 +124,8 @@ std::string instance_directory(const std::string& usual, const std::string& name
 
 std::string choose_data_directory(const Config& config, const RedisSurroundings& surroundings) {
   const GivenSettings& given = config.given;
-  if (given.has("data_dir") || !(is_redis_style(config) || expects_remote_clients(given)))
+  const bool is_redis_style = !names_directory_or_cluster(config);
+  if (given.has("data_dir") || !(is_redis_style || given.redis().used || given.is_in_image()))
     return config.data_dir;
   const std::string name = given.redis().instance_name();
   std::string chosen = instance_directory(config.data_dir, name, surroundings);
@@ -148,7 +136,7 @@ std::string choose_data_directory(const Config& config, const RedisSurroundings&
   // The image's data directory is absolute, but Redis's volume is at the working directory.
   std::string local = instance_directory(
       working / std::filesystem::path(config.data_dir).filename(), name, surroundings);
-  return is_redis_style(config) || surroundings.directories.contains(local) ? local : chosen;
+  return is_redis_style || surroundings.directories.contains(local) ? local : chosen;
 }
 
 void plan_redis_files(Config& config, const Directory& directory,
@@ -181,19 +169,16 @@ ConfigResult<> plan_redis_start(Config& config, const RedisSurroundings& surroun
   const auto found = surroundings.directories.find(config.data_dir);
   const Directory directory = found != surroundings.directories.end() ? found->second : Directory();
   // An existing directory keeps its mode and its ports.
-  config.redis.adopts_data = directory.owner ? !names_directory_or_cluster(config)
-                                             : !directory.has_identity && is_redis_style(config);
-  if (!redis.used && !config.redis.adopts_data) return {};
+  config.redis.adopts_data = !directory.is_native() && !names_directory_or_cluster(config);
+  if (!config.redis.adopts_data && !(directory.owner ? redis.used : redis.implies_replacement))
+    return {};
+  config.redis.is_confined =
+      redis.bind.empty() && (directory.owner ? directory.is_confined : implies_loopback(given));
 
   plan_redis_files(config, directory, surroundings);
   const bool by_default = !directory.is_native() && !given.has("standalone_listen");
   plan_redis_listeners(config, redis_bind_hosts(config, surroundings),
                        by_default || !redis.bind.empty());
-  if (!directory.owner && would_open_to_network(config, surroundings)) {
-    return bad_setting("",
-                       "port 6379 would admit remote clients without a password. To replace Redis "
-                       "in that way, add '--port 6379'; otherwise, add --data_dir");
-  }
   const bool restricted = !redis.bind.empty() || redis.tls_port != 0 || redis.port == 0;
   // A port that the user has not asked for must not keep a replacement for Redis from starting.
   const bool avoids_own_ports =

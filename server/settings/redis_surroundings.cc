@@ -1,12 +1,12 @@
 // The I/O that precedes plan_redis_start().
 
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <cerrno>
 #include <filesystem>
 
-#include "base/ascii.h"
 #include "base/descriptor.h"
 #include "base/text/settings_text.h"
 #include "server/recovery/redis_files.h"
@@ -29,7 +29,22 @@ RedisSurroundings::Directory survey_directory(const std::string& path) {
       .has_file_record = may_exist(path + kRedisFileRecord)};
   if (may_exist(path + kRedisStyleMarker))
     directory.owner = settings_text::read(path + kRedisStyleMarker).value_or("");
+  directory.is_confined = directory.has_file_record && !directory.owner;
+  if (directory.is_confined) directory.owner = RedisOptions().instance_name();
   return directory;
+}
+
+// A container's root file system is deleted with the container, unlike a volume.
+bool is_on_root_file_system(const fs::path& path) {
+  struct stat root{};
+  struct stat file{};
+  return ::stat("/", &root) == 0 && ::stat(path.c_str(), &file) == 0 && file.st_dev == root.st_dev;
+}
+
+bool can_keep_data_in_working_directory(const Config& config) {
+  return ::access(".", W_OK) == 0 &&
+         (!is_on_root_file_system(".") ||
+          is_on_root_file_system(fs::path(config.data_dir).parent_path()));
 }
 
 bool has_any_import_marker(const RedisOptions& redis) {
@@ -80,14 +95,10 @@ RedisSurroundings survey_redis_surroundings(const Config& config) {
   std::error_code unused;
   const fs::path working = fs::current_path(unused);
   RedisSurroundings found{
-      .writable_working_directory = ::access(".", W_OK) == 0 ? working : "",
+      .writable_working_directory = can_keep_data_in_working_directory(config) ? working : "",
       .has_files_to_import = has_files_to_import(redis),
       .has_import_marker = may_exist(redis.in_dir(redis.dbfilename) + kImportMarkerSuffix),
       .has_any_import_marker = !config.given.has("data_dir") && has_any_import_marker(redis),
-      // A pipe can be read only once.
-      .acl_file_has_nopass =
-          fs::is_regular_file(config.acl_file, unused) &&
-          lower_word(settings_text::read(config.acl_file).value_or("")).contains("nopass"),
       .own_port_is_busy = own_port_is_busy(config)};
   const std::string local = working / fs::path(config.data_dir).filename();
   for (const std::string& usual : {config.data_dir, local}) {

@@ -118,6 +118,12 @@ bool snapshots_show_other_nodes(const std::string& data_dir) {
   return false;
 }
 
+bool is_redis_style(const std::string& data_dir) {
+  std::error_code unused;
+  return std::filesystem::exists(data_dir + kRedisStyleMarker, unused) ||
+         std::filesystem::exists(data_dir + kRedisFileRecord, unused);
+}
+
 // A second instance cannot be told apart from one whose file names have changed, or whose directory
 // of release 1.2 another instance has claimed.
 void warn_about_other_directories(const std::string& data_dir) {
@@ -127,8 +133,7 @@ void warn_about_other_directories(const std::string& data_dir) {
        !error && it != end; it.increment(error)) {
     const std::string other = it->path().string();
     std::error_code unused;
-    if (!fs::exists(other + kRedisStyleMarker, unused) || fs::equivalent(other, data_dir, unused))
-      continue;
+    if (!is_redis_style(other) || fs::equivalent(other, data_dir, unused)) continue;
     LOG(WARNING) << fmt::format(
         "STARTING WITH A NEW DATA DIRECTORY, {0}. The data in {1} is not loaded, because each "
         "combination of dbfilename, appendfilename and appenddirname has its own directory. This "
@@ -142,7 +147,7 @@ void warn_about_other_directories(const std::string& data_dir) {
 // Records which instance a directory of release 1.2 belongs to.
 Result<> claim_data_directory(const Config& config, const RedisPaths& paths) {
   const std::string marker = config.data_dir + kRedisStyleMarker;
-  if (!settings_text::read(marker).value_or("").empty()) return {};
+  if (!may_exist(marker) || !settings_text::read(marker).value_or("").empty()) return {};
   const RedisOptions& redis = config.given.redis();
   LOG_IF(WARNING, !may_exist(paths.import_marker())) << fmt::format(
       "{} was created by release 1.2, and now belongs to the instance with dbfilename '{}'. If it "
@@ -219,7 +224,7 @@ Result<> RedisAdoption::read_identity() {
   if (prints.contains("aof:" + aof_print_ + ",")) record_.aof.accept(aof_print_);
   has_just_imported_ = prints.contains("dump:" + dump_print_ + ",") &&
                        (prints.contains("aof:,") || prints.contains("aof:" + aof_print_ + ","));
-  record_.saved = {identity_.shard_id, 1};
+  record_.saved = {identity_.shard_id, kImportIndex};
   files_.remember_dump_time();
   return {};
 }
@@ -261,8 +266,9 @@ void RedisAdoption::gather_facts(bool only_checks) {
   if (may_exist(own_path(kKeepChoice)) || !options_.file.empty())
     facts_.choice = StartFacts::Choice::kKeep;
   if (!has_data() || decide_start(facts_).action <= Action::kServeAndDisregard) return;
-  examine_log(config_.data_dir,
-              record_.saved.shard_id == identity_.shard_id ? record_.saved.index : 0, facts_);
+  const raft::Index saved = record_.saved.shard_id == identity_.shard_id ? record_.saved.index : 0;
+  // A Redis that ran beside this node has never loaded what the node saved.
+  examine_log(config_.data_dir, record_.overlapped ? std::min(saved, kImportIndex) : saved, facts_);
   if (snapshots_show_other_nodes(config_.data_dir)) facts_.node = Node::kClustered;
 }
 
@@ -427,6 +433,7 @@ Result<> RedisAdoption::import() {
       fmt::format("dump:{},aof:{},{:x}", dump_print_, decision_.concerns_aof ? aof_print_ : "",
                   config_.replica.raft.random_seed);
   record_.may_lower_maxmemory = true;
+  if (facts_.choice == StartFacts::Choice::kImport) record_.overlapped = false;
   RAFTKV_TRY(files_.store_record());
   const std::string folder = RAFTKV_TRY(storage::set_aside(config_.data_dir));
   if (std::error_code unused; identity_.import_pending) std::filesystem::remove_all(folder, unused);
@@ -540,11 +547,11 @@ Result<> RedisAdoption::carry_out() {
 }  // namespace
 
 bool has_redis_style_directory(const Config& config) {
-  return may_exist(config.data_dir + kRedisStyleMarker);
+  return is_redis_style(config.data_dir);
 }
 
 Result<> mark_redis_style(const Config& config) {
-  if (!config.redis.adopts_data && !config.given.redis().used) return {};
+  if (!config.redis.adopts_data && !config.given.redis().implies_replacement) return {};
   const auto identity = RAFTKV_TRY(storage::peek_identity(config.data_dir));
   if (identity) return {};
   std::error_code error;
@@ -554,6 +561,10 @@ Result<> mark_redis_style(const Config& config) {
                       fmt::format("could not create the data directory {}: {}; make its parent "
                                   "writable for this user, or specify a different --dir",
                                   config.data_dir, error.message()));
+  }
+  if (config.redis.is_confined) {
+    const std::string record = config.data_dir + kRedisFileRecord;
+    return may_exist(record) ? Result<>() : storage::replace_file(record, "");
   }
   return storage::replace_file(config.data_dir + kRedisStyleMarker,
                                config.given.redis().instance_name());

@@ -5,6 +5,7 @@ import json
 import os
 import re
 import shutil
+import socket
 import subprocess
 import types
 import unittest
@@ -18,7 +19,7 @@ from tests.harness.cluster import CLI, HOST, LONG_TIMEOUTS, ONE_LEADER, ROOT, SA
 from tests.harness.external_replica import FAR, contents, info
 from tests.harness.in_folder import SECONDS, InFolder, call, setting
 from tests.harness.memory_limit import PARENT_GROUP, limit_memory
-from tests.harness.wire import Connection, encode
+from tests.harness.wire import Connection, ConnectionLost, encode
 
 pytestmark = pytest.mark.own_network
 
@@ -178,6 +179,52 @@ class Dumps(WithFiles):
         self.start()
         self.assertEqual(sorted(call("KEYS", "*")), [b"early", b"late"])
 
+    def test_a_redis_that_outlives_a_rolling_update_does_not_replace_saved_writes(self):
+        last_dump = self.roll_out("SET own 1")
+        with self.running():
+            pass
+        (self.home / "dump.rdb").write_bytes(last_dump)
+        self.follow(self.assert_refused("writes that the file lacks"), "import")
+        with self.running():
+            self.assertEqual([call("EXISTS", "own"), call("SET", "own", 2)], [0, "OK"])
+        self.leave_redis_data()
+        self.start()
+        self.assertEqual(call("LLEN", "jobs"), 2, "the operator's choice has ended the overlap")
+
+    def run_beside_redis(self, *command):
+        """Redis has port 6379, and saves only after the node has stopped."""
+        with socket.create_server((HOST, 6379)), self.running(awaited="Continuing without this port"):
+            until(lambda: call("DBSIZE", port=7001) == 0, 30, "the client port serves")
+            self.assertEqual(call(*command, port=7001), "OK")
+        self.leave_redis_data()
+
+    def test_a_redis_on_the_default_port_does_not_replace_saved_writes(self):
+        self.run_beside_redis("SET", "own", 1)
+        self.follow(self.assert_refused("writes that the file lacks"), "keep")
+        self.start()
+        self.assertEqual(call("KEYS", "*"), [b"own"])
+
+    def test_a_redis_on_the_default_port_replaces_a_node_without_writes(self):
+        self.run_beside_redis("SAVE")
+        self.start()
+        self.assertEqual(call("KEYS", "*"), [b"jobs"])
+
+    def test_an_idle_node_with_earlier_writes_replaces_a_foreign_dump(self):
+        with self.running():
+            self.assertEqual(call("SET", "own", 1), "OK")
+        with self.running():
+            self.leave_redis_data()
+        self.start()
+        self.assertEqual(call("KEYS", "*"), [b"own"])
+
+    def test_shutdown_save_replaces_a_foreign_dump(self):
+        node = self.start()
+        foreign = self.leave_redis_data().read_bytes()
+        self.assertRaises(ConnectionLost, call, "SHUTDOWN", "SAVE")
+        self.assertEqual(node.wait(SECONDS), 0)
+        self.assertNotEqual((self.home / "dump.rdb").read_bytes(), foreign)
+        self.assertEqual((self.home / "dump.rdb.original").read_bytes(), foreign)
+
     def test_after_growing_the_dump_is_current_or_absent(self):
         dump = self.leave_redis_data()
         shared = [*ONE_LEADER, self.secret_flag()]
@@ -298,7 +345,7 @@ class ChangedFiles(WithFiles):
         for name in "redis-files", "exempt-users":
             text = re.sub(r"(?<=-time )-?\d+|[0-9a-f]{40}", "*", (self.home / f"raftkv-data/.{name}").read_text()).replace(" \n", "\n")
             frozen = (FIXTURES / f"version-4/{name}.txt").read_text().splitlines()
-            self.assertEqual(text.splitlines(), frozen + ["short-backlens 0"] * (name == "redis-files"), "older releases skip the added line")
+            self.assertEqual(text.splitlines(), frozen + ["short-backlens 0", "overlapped 0"] * (name == "redis-files"), "older releases skip the added lines")
 
     def test_the_name_of_an_instance_is_frozen(self):
         """A release that chose another name would miss the node's data."""

@@ -261,12 +261,17 @@ class Ports(InFolder):
         self.assertEqual(listening_ports(), {6379})
 
     def test_flags_that_used_to_mean_loopback_do_not_open_the_node_to_the_network(self):
-        for words in ["--protected-mode", "no"], ["--aclfile", self.write("users", "user default off", "user app on NOPASS ~* +@all")]:
-            self.assertIn("add '--port 6379'", self.refusal(*words, "--log_format=json"))
-        self.assertEqual(os.listdir(self.home), ["users"])
+        users = self.write("users", "user default on nopass ~* +@all")
+        for words in ["--protected_mode=false", "--logfile", ""], ["--log_format=json"], ["--protected-mode", "no"], ["--aclfile", users]:
+            with self.running(*words) as node:
+                self.assertEqual([setting("bind"), listening_ports()], [HOST, {6379, 7001, 8001, 17001}])
+            self.assertIn("add '--port 6379'", node.log())
+        self.assertFalse((self.home / "raftkv-data/.redis-style").exists(), "release 1.3 would listen on all interfaces")
+        self.start("--port", "6379")
+        self.assertIn("0.0.0.0", setting("bind"))
 
     def test_a_directory_of_another_kind_of_start_gets_no_new_port_unless_asked(self):
-        for words in ["--protected_mode=false"], []:
+        for words in ["--data_dir=raftkv-data", "--pidfile", "pid"], []:
             with self.running(*words, awaited="is running release"):
                 self.assertEqual(listening_ports(), {7001, 8001, 17001})
         self.start("--port", "6379")
@@ -413,6 +418,16 @@ class ExistingData(InFolder):
         self.start("valkey-server", self.write("redis.conf", "dir ./", "protected-mode yes", "bind 127.0.0.1"), flag)
         self.assertEqual([call("LLEN", "jobs"), setting("protected-mode")], [3, "yes"])
         self.assertEqual(listening_ports(), {6379})
+
+    def test_the_image_prefers_its_volume_to_a_working_directory_in_the_container(self):
+        volume = self.home / "data"
+        volume.mkdir()
+        if self.home.stat().st_dev != os.stat("/").st_dev or subprocess.run(["mount", "-t", "tmpfs", "tmpfs", volume], capture_output=True).returncode:
+            self.skipTest("needs a folder on the root file system, and the right to mount a tmpfs")
+        self.addCleanup(subprocess.run, ["umount", "--lazy", volume])
+        self.program = ["env", f"RAFTKV_IMAGE_FLAGS=--data_dir={volume}/raftkv", SERVER]
+        with self.running():
+            self.assertEqual(os.listdir(volume), ["raftkv"])
 
     def test_the_image_keeps_its_data_in_the_working_directory(self):
         for count in 1, 2:  # each container has a new /data

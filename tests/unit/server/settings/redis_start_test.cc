@@ -4,11 +4,13 @@
 #include <gtest/gtest.h>
 
 #include <cstdlib>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "base/text/split.h"
 #include "server/settings/config.h"
+#include "server/settings/redis_directives.h"
 
 namespace raftkv::server {
 namespace {
@@ -37,13 +39,20 @@ struct Row {
   std::string line;
   RedisSurroundings surroundings;
   std::string expected;
+  std::string with_own_flags{};
 };
 
-// No result may depend on a flag for logging or tuning.
+// No result may depend on a flag for logging, tuning or daemons. The exception is a new node, on
+// which RaftKV's own flags may give `with_own_flags`.
 void check(const std::vector<Row>& rows) {
-  for (const auto& [line, surroundings, expected] : rows) {
-    for (const char* more : {"", " --log_format=json", " --read_mode=lease"})
+  for (const auto& [line, surroundings, expected, with_own_flags] : rows) {
+    for (const char* more : {"", " --logfile log", " --pidfile pid", " --daemonize no",
+                             " --supervised no", " --hz 10", " --cluster-enabled no"})
       EXPECT_EQ(plan(line + more, surroundings), expected) << line << more;
+    for (const char* more : {" --log_format=json", " --read_mode=lease --logfile log"}) {
+      EXPECT_EQ(plan(line + more, surroundings), with_own_flags.empty() ? expected : with_own_flags)
+          << line << more;
+    }
   }
 }
 
@@ -54,14 +63,15 @@ RedisSurroundings with(const std::string& path, const Directory& directory) {
 const Directory kNative{.has_identity = true};
 const Directory kAdopted{.owner = "dump.rdb", .has_identity = true, .has_file_record = true};
 const std::string kLikeRedis = "raftkv-data imports 0.0.0.0:6379 127.0.0.1:7001";
+const std::string kConfined = "raftkv-data imports 127.0.0.1:6379 127.0.0.1:7001";
 const std::string kLikeRaftKv = "raftkv-data 127.0.0.1:7001";
 const std::string kCluster = "--cluster=1@127.0.0.1:7001@127.0.0.1:17001";
 
 TEST(RedisStart, ANewNodeReplacesRedisUnlessItsDirectoryOrClusterIsNamed) {
   check({
-      {"", {}, kLikeRedis},
-      {"--maxmemory 100mb", {}, kLikeRedis},
-      {"--http_listen=off", {}, kLikeRedis},
+      {"", {}, kLikeRedis, kConfined},
+      {"--maxmemory 100mb", {}, kLikeRedis, kConfined},
+      {"--http_listen=off", {}, kConfined},
       {"--listen=127.0.0.1:7002", {}, "raftkv-data imports 127.0.0.1:6379 127.0.0.1:7002"},
       {"--standalone_listen=127.0.0.1:6380", {}, "raftkv-data imports 127.0.0.1:7001"},
       {"--port 6380", {}, "raftkv-data imports 0.0.0.0:6380"},
@@ -76,6 +86,10 @@ TEST(RedisStart, ANewNodeReplacesRedisUnlessItsDirectoryOrClusterIsNamed) {
 }
 
 TEST(RedisStart, AnExistingDirectoryKeepsItsModeAndItsPorts) {
+  // Release 1.3 has marked this directory, and has opened port 6379, only because of the log file.
+  EXPECT_EQ(plan("--data_dir=own --logfile log",
+                 with("own", {.owner = "dump.rdb", .has_identity = true})),
+            "own 0.0.0.0:6379 127.0.0.1:7001");
   const auto native = with("raftkv-data", kNative);
   const auto adopted = with("raftkv-data", kAdopted);
   check({
@@ -90,22 +104,38 @@ TEST(RedisStart, AnExistingDirectoryKeepsItsModeAndItsPorts) {
   });
 }
 
-TEST(RedisStart, ACommandLineThatMeantLoopbackAdmitsNoRemoteClientWithoutAPassword) {
+TEST(RedisStart, ACommandLineThatMeantLoopbackStaysThere) {
+  Directory directory = kAdopted;
+  directory.is_confined = true;
+  const auto confined = with("raftkv-data", directory);
   check({
-      {"--protected_mode=false", {}, kLikeRaftKv},
-      {"--protected-mode=no", {}, kLikeRaftKv},
-      {"--protected-mode no --log_format=json", {}, "refused"},
-      {"--aclfile users --log_format=json", {.acl_file_has_nopass = true}, "refused"},
-      {"--protected-mode no --requirepass_file=", {}, "refused"},
-      {"--protected-mode no --listen=", {}, "refused"},
-      {"--protected-mode no --listen=127.0.0.2:7001",
-       {},
-       "raftkv-data imports 127.0.0.2:6379 127.0.0.2:7001"},
-      {"--aclfile users", {}, kLikeRedis},
-      {"--protected-mode no --requirepass_file=password", {}, kLikeRedis},
+      {"--protected_mode=false", {}, kConfined},
+      {"--protected-mode=no", {}, kConfined},
+      {"--protected-mode no", {}, kLikeRedis, kConfined},
+      {"--aclfile users", {}, kLikeRedis, kConfined},
+      {"--protected-mode no --requirepass_file=password", {}, kConfined},
+      {"--protected-mode no --listen=", {}, kConfined},
       {"--protected-mode no --port 6379", {}, "raftkv-data imports 0.0.0.0:6379"},
+      {"--protected-mode no", confined, kConfined},
+      {"--protected-mode no --save 1 1", confined, kConfined},
+      {"--port 6379", confined, "raftkv-data imports 0.0.0.0:6379"},
+      {"--bind 127.0.0.2", confined, "raftkv-data imports 127.0.0.2:6379"},
   });
-  EXPECT_EQ(plan("--protected-mode no", {}), kLikeRedis);
+}
+
+TEST(RedisStart, OnlyDirectivesAboutDataAddressesOrAccessImplyAReplacement) {
+  std::set<std::string> implying;
+  const std::string reference = directives_markdown();  // has each directive between backticks
+  for (const std::string_view name : split_words(reference, "`")) {
+    if (!find_directive(name)) continue;
+    const std::vector<std::string> words = {fmt::format("--{}", name), "no"};
+    if (translate_redis_arguments(words).redis.implies_replacement) implying.emplace(name);
+  }
+  EXPECT_EQ(implying,
+            (std::set<std::string>{"aof-load-truncated", "appenddirname", "appendfilename",
+                                   "appendonly", "bind", "dbfilename", "dir", "include", "port",
+                                   "rename-command", "save", "tls-port", "user"}));
+  check({{"--requirepass secret", {}, kLikeRedis}});
 }
 
 TEST(RedisStart, EachInstanceHasItsOwnDirectory) {
@@ -136,8 +166,9 @@ TEST(RedisStart, InTheImageANewNodeUsesTheWorkingDirectory) {
       {"--port 1 --dir /", in_volume({}), "/raftkv imports 0.0.0.0:1"},
       {"--port 1", in_volume(with("/data/raftkv", kAdopted)), "/data/raftkv imports 0.0.0.0:1"},
       {kCluster, in_volume({}), "/data/raftkv 127.0.0.1:7001"},
-      {kCluster, in_volume(with("/volume/raftkv", kAdopted)), "/volume/raftkv 127.0.0.1:7001"},
   });
+  EXPECT_EQ(plan(kCluster, in_volume(with("/volume/raftkv", kAdopted))),
+            "/volume/raftkv 127.0.0.1:7001");
   ::unsetenv("RAFTKV_IMAGE_FLAGS");
 }
 
