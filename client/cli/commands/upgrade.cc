@@ -81,7 +81,7 @@ Result<> confirm_with_members(const Versions& reported, const std::vector<Addres
 
 constexpr int64_t kLoggedMessagesVersion = 4;
 constexpr char kLoggedMessagesNote[] =
-    "Note: upgraded sidecar proxies now keep subscribers connected through a leader change. A\n"
+    "Note: sidecar proxies of 1.3 or later keep subscribers connected through a leader change. A\n"
     "message published through such a proxy waits for a commit, fails on a full disk, and is\n"
     "stored in the log and in backups. To opt out, start the proxy with --unlogged_pubsub.\n";
 
@@ -182,7 +182,7 @@ class UpgradeCommand : public CliCommand {
     }
     const Versions versions = parse_versions(*result);
     console.out(common.json ? versions_as_json(versions) : versions_as_text(versions));
-    if (is_finish_command_ && !common.json && versions.cluster == kLoggedMessagesVersion)
+    if (is_finish_command_ && !common.json && versions.cluster >= kLoggedMessagesVersion)
       console.out(kLoggedMessagesNote);
     return kExitOk;
   }

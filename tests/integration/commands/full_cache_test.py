@@ -66,6 +66,7 @@ class FullCache(ClusterTestCase):
         for number, client in enumerate(clients):
             self.assertEqual(len(client.call("GETEX", "value", "EX", 1000 + number)), MIB)
         self.assertGreater(self.leader.call("DBSIZE"), keys - 5)
+        self.assertEqual(proxy.terminate(), 0)  # the other cases must not find its replies
 
     def test_the_reports_describe_the_data(self):
         self.assertNotIn(b"refused", self.leader.call("MEMORY", "DOCTOR"))

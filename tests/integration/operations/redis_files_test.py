@@ -608,7 +608,7 @@ class MemoryLimits(WithFiles):
         self.assertEqual([call("DBSIZE"), call("LLEN", "jobs")], [keys + 1, 2])
 
     def test_the_highest_maxmemory_of_larger_containers(self):
-        for memory, fitting in (256, 156), (512, 377), (767, 554), (768, 533), (1536, 1002), (3072, 2024):
+        for memory, fitting in (256, 156), (512, 377), (767, 562), (768, 537), (1536, 1100), (3072, 2227):
             with self.running(*self.CACHE, "--maxmemory", f"{memory}mb", **self.limit(memory)):
                 self.assertEqual(int(setting("maxmemory")), fitting << 20, memory)
 

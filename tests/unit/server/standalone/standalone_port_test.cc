@@ -236,7 +236,8 @@ TEST_F(ProxyTest, TheNodeKeepsNoRepliesForAStrangerWhoHasLeft) {
 
 TEST_F(ProxyTest, RequestsThatWaitInAStreamCountForMaxmemoryClients) {
   lead(1, 5);
-  places_[1].clients->options().buffer_bytes_max = 20 * Multiplexer::kRequestWindowBytes;
+  // What a relay has sent ahead may take twice this limit, because it cannot be throttled.
+  places_[1].clients->options().buffer_bytes_max = 10 * Multiplexer::kRequestWindowBytes;
   for (int i = 0; i < 30; ++i) connect(2).send(request({"WAIT"}));
   ASSERT_TRUE(until([&] { return places_[1].world.sinks.size() == 30; }));
   loop_.turns(20);
