@@ -99,6 +99,7 @@ OPTIONS = {
     "value_bytes": (positive(int), "N", "the size of a value"),
     "requests": (positive(int), "N", "how many requests are counted for each row; a pipeline is one request"),
     "profiles": (str, "FOLDER", "also save the profile of each row, for callgrind_annotate"),
+    "subscribers": (positive(int), "N", "idle subscribers of the proxy that has a whole core"),
     "kills": (positive(int), "N", "how often the leader is killed"),
     "reads": (positive(int), "N", "how many reads each server gets"),
     "traces": (lambda text: text.split(","), "FILES", "each line is a read, 'KEY [VALUE_BYTES]'; *.xz files are decompressed"),

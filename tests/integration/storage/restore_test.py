@@ -71,9 +71,11 @@ class Restore(unittest.TestCase):
             node = cluster.nodes[0]
             # The import stands still while it opens this for reading.
             os.makedirs(node.data_dir)
-            os.mkfifo(os.path.join(node.data_dir, "IDENTITY"))
+            identity = Path(node.data_dir, "IDENTITY")
+            os.mkfifo(identity)
             with mock.patch.dict(os.environ, RAFTKV_TEST_LOADING_DELAY_MS="0"):
                 node.start()
+            identity.write_bytes(b"")  # for the reader that chooses the ports, and ignores errors
 
             def alive():
                 try:
