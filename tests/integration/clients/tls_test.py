@@ -375,7 +375,12 @@ class Strangers(unittest.TestCase):
         announces_128_kib = b"\x16\x03\x01\x00\x04\x01" + (131396).to_bytes(3, "big")
         with Cluster(1, [*CA.server_flags(NODE), "--tls_auth_clients=no"], tls=CA.context()) as cluster:
             node = cluster.nodes[0]
-            before = node.resident_bytes()
+
+            def allocated():
+                """Resident memory would also count the freed pages of closed handshakes, until the allocator returns them."""
+                return int(node.info("memory")["allocator_allocated"])
+
+            before = allocated()
             for earlier, first_bytes in ((0, announces_128_kib), (800, hello.read())):
                 with contextlib.ExitStack() as strangers:
                     for _ in range(800):
@@ -383,7 +388,7 @@ class Strangers(unittest.TestCase):
                     self.assertEqual(node.call("PING", timeout=60), "PONG")
                     until(lambda: metric(node, "tls_handshake_failures_total") > earlier + 500, 5, "most of them are closed")
                     if "jemalloc" in pathlib.Path(f"/proc/{node.process.pid}/maps").read_text():  # no sanitizer
-                        self.assertLess(node.resident_bytes() - before, 40 << 20)
+                        self.assertLess(allocated() - before, 40 << 20)
 
     def test_a_hello_after_a_retry_request_has_the_same_size_limit(self):
         def vector(size_bytes, body):
