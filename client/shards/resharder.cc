@@ -78,7 +78,8 @@ Result<> Resharder::check_room(ShardAdmin& target, int64_t bytes) const {
   const int64_t needed = bytes + (has_hidden_keys ? 0 : report.used_memory);
   if (report.maxmemory == 0 || needed <= report.maxmemory / 10 * 9) return {};
   const auto policy = target.setting("maxmemory-policy");
-  if (!policy || (policy->starts_with("allkeys-") && bytes <= report.maxmemory / 10 * 9))
+  const bool fits_after_eviction = bytes + report.protected_memory <= report.maxmemory / 10 * 9;
+  if (!policy || (policy->starts_with("allkeys-") && fits_after_eviction))
     return without_value(policy);
   return target.error(fmt::format(
       "would need about {} of memory, which is more than 90% of its maxmemory ({}). Increase "

@@ -19,6 +19,10 @@ tests:
       - {series: 'raftkv_memory_used_dataset_bytes{job="raftkv", instance="n1"}', values: "800e6x120"}
       - {series: 'raftkv_memory_max_of_members_bytes{job="raftkv", instance="without-limit"}', values: "0x120"}
       - {series: 'raftkv_memory_used_dataset_bytes{job="raftkv", instance="without-limit"}', values: "800e6x120"}
+      - {series: 'raftkv_memory_max_of_members_bytes{job="raftkv", instance="full-cache"}', values: "1e9x120"}
+      - {series: 'raftkv_memory_used_dataset_bytes{job="raftkv", instance="full-cache"}', values: "1e9x120"}
+      - {series: 'raftkv_memory_protected_bytes{job="raftkv", instance="full-cache"}', values: "300e6x120"}
+      - {series: 'raftkv_memory_can_evict{job="raftkv", instance="full-cache"}', values: "1x120"}
       - {series: 'raftkv_digest_mismatches_total{job="raftkv", instance="n1"}', values: "0x120"}
       - {series: 'raftkv_digest_undecided_total{job="raftkv", instance="n1"}', values: "0x120"}
       - {series: 'raftkv_raft_snapshots_failed_total{job="raftkv", instance="n1"}', values: "1x120"}

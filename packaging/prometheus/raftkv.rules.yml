@@ -87,7 +87,8 @@ groups:
           description: "Writes are refused when less than 352 MiB is free."
 
       - alert: RaftkvMemoryFull
-        expr: raftkv_memory_max_of_members_bytes > 0 and raftkv_memory_used_dataset_bytes / raftkv_memory_max_of_members_bytes > 0.9
+        # A full cache is healthy while it can evict keys.
+        expr: raftkv_memory_max_of_members_bytes > 0 and raftkv_memory_used_dataset_bytes / raftkv_memory_max_of_members_bytes > 0.9 unless (raftkv_memory_can_evict == 1 and raftkv_memory_protected_bytes / raftkv_memory_max_of_members_bytes <= 0.9)
         for: 5m
         labels: {severity: warning}
         annotations:

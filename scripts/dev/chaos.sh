@@ -11,7 +11,7 @@
 #   --dir DIR       the folder for histories, logs and the report; default: a new one in the build folder
 #   --netns         run each node in its own network namespace, and lose, delay, reorder and repeat packets,
 #                   instead of connecting the nodes through a proxy; needs root
-#   --eviction      a small maxmemory, so that keys are evicted all the time; locks are not checked then
+#   --eviction      a small maxmemory, so that keys are evicted all the time, but never a lock
 #   --secure        clients need TLS, and a user with key patterns
 #   --backup        an archiver runs, and 20 restores must have the digests that the cluster had
 #   --shards        shards of three nodes are added, rebalanced and removed meanwhile. The faults are then

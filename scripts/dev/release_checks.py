@@ -123,6 +123,7 @@ def all_checks():
 
     # Without root, a chaos run would pass without ever filling a disk.
     yield Check("chaos", GATE, "scripts/dev/chaos.sh --minutes {}", ("root",), (30, 8))
+    yield Check("chaos-eviction", "memory", "scripts/dev/chaos.sh --eviction --minutes {}", ("root",), (20, 5))
     yield Check("chaos-netns", "network", "scripts/dev/chaos.sh --netns --minutes {}", ("root",), (30, 8))
     yield Check("chaos-shards", "shards", "scripts/dev/chaos.sh --shards --minutes {}", ("root",), (30, 8))
     yield Check("chaos-sidecar", "sidecar", "scripts/dev/chaos.sh --sidecar --secure --minutes {}", ("root",), (20, 8))

@@ -9,6 +9,7 @@
 
 #include "base/plural.h"
 #include "base/printable_key.h"
+#include "server/command/config/eviction_lists.h"
 #include "server/command/info/info.h"
 #include "server/health/rules.h"
 #include "server/replica/memory/memory_plan.h"
@@ -471,6 +472,45 @@ void diagnose_size_refusals(const MemberStatuses& members, std::vector<Finding>&
   }
 }
 
+void diagnose_unstored_lists(const MemberStatuses& members, std::vector<Finding>& all) {
+  for (const std::string_view name : kEvictionListSettings) {
+    std::vector<uint64_t> ids;
+    for (const MemberStatus* member : members) {
+      if (member->report->unstored_list == name) ids.push_back(member->id);
+    }
+    if (ids.empty()) continue;
+    all.push_back(
+        {Severity::kWarning, Rule::kSettings, ids.size() == 1 ? ids[0] : 0,
+         fmt::format("{} is configured on {}, but the cluster has never stored it. Such a "
+                     "node evicts no keys while it leads, and any other ignores the list.",
+                     name, node_names(ids)),
+         fmt::format("Run 'raftkv-cli upgrade finish' if an upgrade is unfinished. Then "
+                     "send CONFIG SET {} with the configured list to the leader.",
+                     name)});
+  }
+}
+
+// `limit`: the lowest maxmemory.
+void diagnose_protected_keys(const NodeReport& leader, uint64_t limit, std::vector<Finding>& all) {
+  if (leader.protected_bytes > limit / 4 * 3) {
+    all.push_back(
+        {Severity::kWarning, Rule::kMemory, 0,
+         fmt::format("Keys that cannot be evicted use about {} of the {} allowed by "
+                     "maxmemory. When they fill it, writes will be refused.",
+                     human_bytes(leader.protected_bytes), human_bytes(limit)),
+         "Look for a growing queue, check maxmemory-evict-only and maxmemory-no-evict, or "
+         "increase maxmemory."});
+  }
+  if (leader.unmatched_items.empty() || leader.keys == 0u) return;
+  // In a cluster that is still filling up, the keys may be yet to come.
+  all.push_back({leader.memory_bytes > limit / 2 ? Severity::kWarning : Severity::kNote,
+                 Rule::kSettings, 0,
+                 fmt::format("No key seems to match these items of the eviction lists: {}",
+                             leader.unmatched_items),
+                 "Compare the items with the output of SCAN, including the database number and any "
+                 "prefix that the client adds. Short-lived keys may have been missed."});
+}
+
 // Warns if the dataset is near maxmemory. The smallest value of all members applies, because each
 // must store what the leader accepts.
 void diagnose_memory(const ClusterStatus& cluster, const MemberStatuses& members,
@@ -487,6 +527,9 @@ void diagnose_memory(const ClusterStatus& cluster, const MemberStatuses& members
   }
   if (smallest == nullptr) return;
   const uint64_t limit = smallest->report->memory_max_bytes;
+  if (const auto leader = std::ranges::find(members, cluster.leader, &MemberStatus::id);
+      leader != members.end())
+    diagnose_protected_keys(*(*leader)->report, limit, all);
   // Recent OOM errors count, too: a large write is refused well before maxmemory is reached.
   const bool refused = std::ranges::any_of(
       members, [](const MemberStatus* member) { return member->report->lacks_memory; });
@@ -557,6 +600,7 @@ void compare_members(const ClusterStatus& cluster, std::vector<Finding>& all) {
   }
   diagnose_unsafe_maxmemory(members, all);
   diagnose_size_refusals(members, all);
+  diagnose_unstored_lists(members, all);
   diagnose_access(members, all);
   diagnose_open_files(members, all);
   compare_clocks(members, all);

@@ -18,6 +18,11 @@ struct Sample {
   uint64_t behind = 0;       // entries, of the follower that is behind most
   uint64_t commit = 0;       // the leader's index
   uint64_t errors = 0;       // error replies in that second, of all nodes
+  uint64_t hits = 0;         // these two: likewise
+  uint64_t misses = 0;
+  uint64_t evictions = 0;  // these three: from the leader's NodeReport
+  uint64_t evicted_idle_s = 0;
+  uint64_t protected_bytes = 0;
 };
 
 class SampleHistory {

@@ -9,6 +9,7 @@
 
 #include "base/heap.h"
 #include "server/command/cluster/member_context.h"
+#include "server/command/config/eviction.h"
 #include "server/command/connection/client_pause.h"
 #include "server/command/core/version.h"
 #include "server/command/scripting/running_script.h"
@@ -224,6 +225,7 @@ NodeReport HealthMonitor::build_own_report() {
   report.settings = shared_settings(host_.settings.all());
   report.commands = rate_since_previous(stats.commands_processed, commands_);
   report.errors = rate_since_previous(error_reply_count(stats), errors_);
+  measure_cache(report);
   const DurationHistogram replies = process_.replies.since(replies_);
   report.median_us = replies.quantile(0.5);
   report.p99_us = replies.quantile(0.99);
@@ -234,6 +236,21 @@ NodeReport HealthMonitor::build_own_report() {
   replies_ = process_.replies;
   syncs_ = disk.sync_histogram;
   return report;
+}
+
+void HealthMonitor::measure_cache(NodeReport& report) {
+  const Stats& stats = host_.node.stats();
+  const MemoryStats memory = host_.dataset.memory();
+  report.hits = rate_since_previous(stats.keyspace_hits, hits_);
+  report.misses = rate_since_previous(stats.keyspace_misses, misses_);
+  const uint64_t evictions_before = evictions_;
+  const uint64_t idle_s_before = std::exchange(evicted_idle_s_, stats.evicted_idle_seconds);
+  report.evictions = rate_since_previous(evicted_key_count(stats), evictions_);
+  if (evictions_ > evictions_before && evicted_idle_s_ > idle_s_before)
+    report.evicted_idle_s = (evicted_idle_s_ - idle_s_before) / (evictions_ - evictions_before);
+  report.protected_bytes = memory.protected_bytes;
+  report.unmatched_items = memory.unmatched_items;
+  report.unstored_list = process_.unstored_list;
 }
 
 // The growth of a counter per second since the last measurement, at which it was `previous`.
@@ -471,12 +488,17 @@ void HealthMonitor::record_history_sample(uint64_t second) {
     const NodeReport* report = report_of(member.id);
     if (report == nullptr) continue;
     sample.commands += report->commands;
+    sample.hits += report->hits;
+    sample.misses += report->misses;
     sample.errors += report->errors.value_or(0);
     sample.sync_p99_us = std::max(sample.sync_p99_us, report->sync_p99_us);
     if (member.id != sample.leader) continue;
     sample.median_us = report->median_us;
     sample.p99_us = report->p99_us;
     sample.commit = report->commit;
+    sample.evictions = report->evictions;
+    sample.evicted_idle_s = report->evicted_idle_s;
+    sample.protected_bytes = report->protected_bytes;
     for (const NodeReport::Follower& follower : report->followers) {
       sample.behind = std::max(sample.behind, follower.behind);
     }

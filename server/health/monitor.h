@@ -68,6 +68,7 @@ class HealthMonitor {
 
   NodeReport build_own_report();
   uint64_t rate_since_previous(uint64_t counter, uint64_t& previous) const;
+  void measure_cache(NodeReport& report);
   void update_members(uint64_t since_us);
   void update_followers();
   void sum_counters_of_others();
@@ -130,6 +131,10 @@ class HealthMonitor {
   // are computed.
   uint64_t measured_us_ = 0;
   uint64_t commands_ = 0;
+  uint64_t hits_ = 0;
+  uint64_t misses_ = 0;
+  uint64_t evictions_ = 0;
+  uint64_t evicted_idle_s_ = 0;
   uint64_t errors_ = 0;
   DurationHistogram replies_;
   std::vector<uint64_t> syncs_;  // DiskStats::sync_histogram

@@ -60,6 +60,8 @@ enum NodeReportTag : uint8_t {
   kRejectsClients,
   kConnectionsRejected,
   kEvictedClients,
+  kUnmatchedItems,
+  kUnstoredList,
 };
 
 // Their tags follow kFirstNumberTag, in this order. Add new ones at the end.
@@ -95,7 +97,14 @@ constexpr uint64_t NodeReport::* kReportNumbers[] = {
     &NodeReport::hangs_for_us,
     &NodeReport::fragmented_bytes,
     &NodeReport::needed_bytes,
+    &NodeReport::hits,
+    &NodeReport::misses,
+    &NodeReport::evictions,
+    &NodeReport::evicted_idle_s,
+    &NodeReport::protected_bytes,
 };
+// Numbers with this tag or a later one are omitted while they are 0.
+constexpr uint8_t kFirstOptionalNumberTag = kFirstNumberTag + 30;
 
 std::string encode_followers(const std::vector<NodeReport::Follower>& followers) {
   std::string bytes;
@@ -266,8 +275,15 @@ std::string encode_node_report(const NodeReport& report) {
   if (report.connections_rejected != 0)
     put_field(message, kConnectionsRejected, report.connections_rejected);
   if (report.evicted_clients != 0) put_field(message, kEvictedClients, report.evicted_clients);
+  if (!report.unmatched_items.empty())
+    put_field(message, kUnmatchedItems, truncate_report_text(report.unmatched_items));
+  if (!report.unstored_list.empty()) put_field(message, kUnstoredList, report.unstored_list);
   uint8_t tag = kFirstNumberTag;
-  for (const auto number : kReportNumbers) put_field(message, tag++, report.*number);
+  for (const auto number : kReportNumbers) {
+    if (tag < kFirstOptionalNumberTag || report.*number != 0)
+      put_field(message, tag, report.*number);
+    ++tag;
+  }
   return message;
 }
 
@@ -332,6 +348,8 @@ std::optional<NodeReport> decode_node_report(std::string_view message) {
   fields->get(kReloadError, kTextMax, report.reload_error);
   fields->get(kDataDir, kTextMax, report.data_dir);
   fields->get(kDiskContents, kTextMax, report.disk_contents);
+  fields->get(kUnmatchedItems, kTextMax, report.unmatched_items);
+  fields->get(kUnstoredList, kTextMax, report.unstored_list);
   std::string settings;
   fields->get(kSettings, kSettingsBytesMax, settings);
   report.settings = decode_settings(settings);

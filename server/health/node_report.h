@@ -105,6 +105,14 @@ struct NodeReport {
   bool rejects_clients = false;       // in the last minute it has rejected a connection
   uint64_t connections_rejected = 0;  // these two: see Stats
   uint64_t evicted_clients = 0;
+  // In the last second. Only the leader knows the mean idle time of the evicted keys.
+  uint64_t hits = 0;
+  uint64_t misses = 0;
+  uint64_t evictions = 0;
+  uint64_t evicted_idle_s = 0;
+  uint64_t protected_bytes = 0;  // these two: see ProtectionSurvey
+  std::string unmatched_items{};
+  std::string unstored_list{};  // ProcessStatus::unstored_list
 
   friend bool operator==(const NodeReport&, const NodeReport&) = default;
 };

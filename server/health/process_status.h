@@ -74,6 +74,7 @@ struct ProcessStatus {
   PeerError proxy_error{};               // StandalonePort::proxy_error()
   std::string replica_problem{};         // ReplicationFeed::problem()
   std::string reload_error{};            // why the last SIGHUP was refused; empty: it was not
+  std::string unstored_list{};  // an eviction list that is configured, but was never stored
   CpuTimes cpu{};
   std::string log_problem{};  // check_log_output()
   TlsStatus tls{};

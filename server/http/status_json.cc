@@ -176,7 +176,8 @@ Json json_of(const SampleHistory& history, uint64_t since_s) {
   for (auto one = std::ranges::upper_bound(samples, since_s, {}, &Sample::second);
        one != samples.end(); ++one) {
     array.push_back({one->second, one->leader, one->commands, one->median_us, one->p99_us,
-                     one->sync_p99_us, one->behind, one->errors});
+                     one->sync_p99_us, one->behind, one->errors, one->hits, one->misses,
+                     one->evictions, one->evicted_idle_s, one->protected_bytes});
   }
   return array;
 }

@@ -343,7 +343,7 @@ Result<> RuntimeSettings::rewrite() {
   for (const auto& [name, declared] : config_.given.cluster_wide()) {
     // Otherwise the next start of a single node would undo the CONFIG SET.
     const std::string now = replica_->state().settings().exact_text(name);
-    if (now != declared) changed.emplace(name, now);
+    if (now != declared && now != kUnsetList) changed.emplace(name, now);
   }
   if (changed.empty()) return {};
   // Checks that the node could start from the new file, together with its command line and with any

@@ -159,7 +159,7 @@ class Server final : private NodeControl {
   StatusService status_;
   CertificateWatch certificates_;
   RuntimeSettings settings_;
-  DeclaredSettings declared_settings_{config_, replica_, events_};
+  DeclaredSettings declared_settings_{config_, replica_, events_, process_};
   ClusterBootstrap bootstrap_;
   Enrollment enrollment_;
   GracefulShutdown shutdown_;

@@ -197,13 +197,8 @@ class DumpReader {
     dump_.users.restore(std::move(*users));
     auto settings = SharedSettings::decode(parts[std::string(SharedSettings::kName)]);
     if (!settings) return "invalid settings: " + settings.error().text;
-    if (const auto& policy = settings->eviction.policy;
-        policy.cluster_version() > options_.cluster_version) {
-      return fmt::format(
-          "the file has the eviction policy {}, which requires cluster version {}; remove "
-          "--max_cluster_version",
-          name_of(policy), policy.cluster_version());
-    }
+    if (const auto supported = settings->check_version(options_.cluster_version); !supported)
+      return "the file's " + supported.error().text;
     dump_.settings = *std::move(settings);
     auto rules = ChangeRules::decode(parts[std::string(ChangeRules::kName)]);
     if (!rules) return "invalid change streams: " + rules.error().text;

@@ -62,6 +62,8 @@ void for_each_record_field(RedisFileRecord& record, auto visit) {
   visit("may-lower-maxmemory", record.may_lower_maxmemory);
   visit("short-backlens", record.server.has_short_backlens);
   visit("overlapped", record.overlapped);
+  visit("evict-only", std::quoted(record.evict_only));
+  visit("no-evict", std::quoted(record.no_evict));
 }
 
 // Hashes the size and both ends. That suffices because an RDB file ends with its checksum, and
@@ -258,7 +260,7 @@ Result<RedisFiles> RedisFiles::open(RedisPaths paths, unsigned umask) {
   if (!text) return std::unexpected(fmt::format("could not read {}: {}", path, text.error().text));
   files.stored_ = *text;
   for (const std::string_view line : settings_text::lines_of(*text)) {
-    for_each_record_field(files.record_, [line](std::string_view name, auto& field) {
+    for_each_record_field(files.record_, [line](std::string_view name, auto&& field) {
       std::istringstream words{std::string(line)};
       if (std::string first; words >> first && first == name) words >> field;
     });

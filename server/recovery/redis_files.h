@@ -74,6 +74,9 @@ struct RedisFileRecord {
   bool may_lower_maxmemory = false;  // false in a directory that release 1.2 has filled
   // A Redis may have run beside this node, so its files may lack writes that the node has saved.
   bool overlapped = false;
+  // The eviction lists of the data that the last import has replaced.
+  std::string evict_only{};
+  std::string no_evict{};
 };
 
 // What the start of an RDB file says about its writer. The version is 0 if it is not such a file.

@@ -221,6 +221,19 @@ Execution Dispatcher::set_shared(const CommandSpec& spec, Args args, Args settin
                            "use a separate CONFIG SET command for this setting"),
         &spec);
   }
+  // A lower maxmemory must not evict the keys that the same call is meant to protect.
+  if (std::ranges::find_first_of(setting, kEvictionListSettings) != setting.end()) {
+    const StateMachine& state = context_.replica.state();
+    if (state.cluster_version() < kEvictionListsVersion) return execute(setting);  // which fails
+    if (state.shard().checks_slots()) {
+      return context_.refuse(
+          config_set_failure(own[0],
+                             "in a sharded cluster, per-node settings cannot be combined with an "
+                             "eviction list; set the list first, with a separate command"),
+          &spec);
+    }
+    if (!context_.replica.executor().may_write()) return context_.wait.begin(WaitReason::kWritable);
+  }
   if (!context_.replies.drained()) return context_.wait.begin(WaitReason::kDrained);
   const std::string error = change_node_settings(context_.requester.host, context_.client, own);
   if (!error.empty()) return context_.refuse(error, &spec);

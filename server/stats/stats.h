@@ -41,6 +41,7 @@ struct Stats {
   uint64_t denied_keys = 0;
   uint64_t denied_channels = 0;
   uint64_t evicted_scripts = 0;
+  uint64_t evicted_idle_seconds = 0;  // the sum over the keys that this node evicted as leader
   uint64_t keyspace_hits = 0;
   uint64_t keyspace_misses = 0;
   uint64_t expired_keys = 0;

@@ -59,6 +59,7 @@ uint32_t AccessMeter::bits_for_idle_time(int64_t idle_seconds, TimeMs now) const
 }
 
 int64_t AccessMeter::idle_seconds(uint32_t access, TimeMs now) const {
+  if (rules_.frequency) return int64_t{idle_minutes(access, now)} * 60;
   const uint32_t used = access == kUnknown ? seconds(start_or(now)) : access;
   return elapsed_with_wraparound(used, seconds(now), kMask, kClockSkewSecondsMax);
 }

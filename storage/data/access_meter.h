@@ -48,7 +48,7 @@ class AccessMeter {
     return count_once(key_id) ? increment_lfu_count(access, now) : access;
   }
 
-  // Returns the seconds since the last access, given a key's LRU bits (OBJECT IDLETIME).
+  // Returns the seconds since the last access (OBJECT IDLETIME). LFU records only whole minutes.
   int64_t idle_seconds(uint32_t access, TimeMs now) const;
   // Returns the LFU counter, 0 to 255, which grows with the logarithm of the number of accesses.
   uint32_t frequency(uint32_t access, TimeMs now) const;

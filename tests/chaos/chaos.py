@@ -107,7 +107,7 @@ class Run:
             if options.one_address:
                 cluster.add_learner()
             if options.eviction:
-                reply = cluster.call("CONFIG", "SET", "maxmemory-policy", "volatile-lru")
+                reply = cluster.call("CONFIG", "SET", "maxmemory-policy", "allkeys-lru", "maxmemory-evict-only", "*/evictable:*")
                 assert reply == "OK", reply
             monitor = Monitor(cluster)
             arena = Arena(cluster, monitor, self.log_fault)
@@ -286,7 +286,7 @@ class Run:
                     line = {name: value for name, value in op.items() if name != "error"}
                     file.write(json.dumps(line) + "\n")
         shifts = ClockShifts(self.clock_shifts)
-        found, holdings = check_all(operations, shifts, self.filled_disks, self.options.eviction)
+        found, holdings = check_all(operations, shifts, self.filled_disks)
         if self.options.sidecar:
             sidecars.check_hidden(operations, found, self.filled_disks)
         self.problems.found += found.found
@@ -372,6 +372,8 @@ def parse(arguments):
     for name in ("shards", "one_address", "eviction"):
         if options.sidecar and getattr(options, name):
             parser.error(f"--sidecar does not work with --{name}")
+    if options.upgrade_from and options.eviction:
+        parser.error("--eviction does not work with an upgrade, because it needs cluster version 5")
     if options.secure and options.netns:
         parser.error("--secure does not work with --netns")
     if not 3 <= options.nodes <= 9:

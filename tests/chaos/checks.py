@@ -316,16 +316,15 @@ def kind_of(key):
     return key.split(":")[0]
 
 
-def check_all(operations, shifts=ClockShifts(), full_disks=False, eviction=False):
-    """Returns (problems, number of times that a lock was held). Errors are allowed if disks were full. With eviction
-    a lock may end at any time."""
+def check_all(operations, shifts=ClockShifts(), full_disks=False):
+    """Returns (problems, number of times that a lock was held). Errors are allowed if disks were full."""
     problems = Problems()
     if not full_disks:
         check_errors(operations, problems)
     for key, of_key in by_key(op for op in operations if op["op"] != "lock").items():
         CHECKS[kind_of(key)](key, of_key, problems)
     check_bank(operations, problems)
-    holdings = check_locks(operations, Problems() if eviction else problems, shifts)
+    holdings = check_locks(operations, problems, shifts)
     return problems, holdings
 
 

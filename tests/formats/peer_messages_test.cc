@@ -313,6 +313,19 @@ TEST(PeerMessages, RefusalsOfClients) {
                 decode_node_report, 4);
 }
 
+// Likewise.
+TEST(PeerMessages, StatisticsOfACache) {
+  NodeReport report;
+  report.hits = 1;
+  report.misses = 2;
+  report.evictions = 3;
+  report.evicted_idle_s = 4;
+  report.protected_bytes = 5;
+  report.unmatched_items = "0/lock:*";
+  report.unstored_list = "maxmemory-no-evict";
+  expect_frozen("node report of a cache", report, encode_node_report, decode_node_report, 4);
+}
+
 TEST(PeerMessages, SideMessagesOfMembers) {
   expect_frozen("digest report", DigestReport{1, {2, 3}}, encode_digest_report,
                 decode_digest_report);

@@ -13,6 +13,18 @@ constexpr const char* kPolicies[] = {"volatile-lru", "volatile-lfu", "volatile-r
 constexpr const char* kAllKeysPolicies[] = {"allkeys-lru", "allkeys-lfu", "allkeys-random"};
 constexpr size_t kBytesMax = 4000;
 
+Step set_policy_and_lists(Random& random) {
+  constexpr const char* kEvictOnly[] = {"*/cached:*", "1/* 0/cached:*[0-8]", "0/cached:*[1-9]"};
+  constexpr const char* kNoEvict[] = {"", "0/cached:*:[0-4]", "1/* */cached:*:4[5-9]"};
+  const auto one_of = [&random](const auto& all) { return all[random.below(std::size(all))]; };
+  return {
+      .args = {"CONFIG", "SET", "maxmemory-policy",
+               random.chance(0.8) ? one_of(kAllKeysPolicies) : one_of(kPolicies),
+               "maxmemory-evict-only", one_of(kEvictOnly), "maxmemory-no-evict", one_of(kNoEvict)},
+      .local = true,
+      .may_fail = true};  // before cluster version 5
+}
+
 }  // namespace
 
 Step Cached::set(size_t key, size_t bytes) {
@@ -44,9 +56,12 @@ Step Cached::get(size_t key) {
 
 Pipeline Cached::next(Random& random) {
   Pipeline pipeline;
-  if (random.chance(0.1)) {
-    const char* policy = all_keys_ ? kAllKeysPolicies[random.below(std::size(kAllKeysPolicies))]
-                                   : kPolicies[random.below(std::size(kPolicies))];
+  if (random.chance(policies_ == Policies::kNone ? 0.2 : 0.03))
+    return {set_policy_and_lists(random)};
+  if (policies_ != Policies::kNone && random.chance(0.1)) {
+    const char* policy = policies_ == Policies::kAllKeys
+                             ? kAllKeysPolicies[random.below(std::size(kAllKeysPolicies))]
+                             : kPolicies[random.below(std::size(kPolicies))];
     pipeline.push_back(plain({"CONFIG", "SET", "maxmemory-policy", policy}));
   }
   for (size_t count = random.between(1, 6); count > 0; --count) {

@@ -14,8 +14,10 @@ namespace raftkv::sim {
 
 class Cached final : public Workload {
  public:
-  // `all_keys`: it chooses policies that also evict keys without a TTL.
-  Cached(uint64_t client, bool all_keys) : client_(client), all_keys_(all_keys), keys_(kKeys) {}
+  // The policies that it sets without the eviction lists. Together with the lists, which protect
+  // the keys of all other workloads, it sets any policy.
+  enum class Policies : uint8_t { kNone, kVolatile, kAllKeys };
+  Cached(uint64_t client, Policies policies) : client_(client), policies_(policies), keys_(kKeys) {}
   Pipeline next(Random& random) override;
 
  private:
@@ -29,7 +31,7 @@ class Cached final : public Workload {
   Step get(size_t key);
 
   const uint64_t client_;
-  const bool all_keys_;
+  const Policies policies_;
   std::vector<Key> keys_;
 };
 

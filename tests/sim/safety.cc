@@ -1,11 +1,13 @@
 #include "tests/sim/safety.h"
 
 #include <fmt/format.h>
+#include <fnmatch.h>
 
 #include <algorithm>
 #include <string_view>
 #include <utility>
 
+#include "base/text/split.h"
 #include "raft/codec.h"
 
 namespace raftkv::sim {
@@ -231,6 +233,36 @@ void Safety::check_commits(SimNode& node, Seen& seen) {
     if (fresh) newest = index;
   }
   if (newest != 0) check_on_majority(node, seen, newest);
+  check_evictions();
+}
+
+// The committed log evicts no key that the lists protect at that point. The lists are matched by
+// the C library, so that the check shares no code with the server.
+void Safety::check_evictions() {
+  const auto matches = [](const std::string& list, const std::string& name) {
+    return std::ranges::any_of(split_words(list, " "), [&name](std::string_view item) {
+      return ::fnmatch(std::string(item).c_str(), name.c_str(), 0) == 0;
+    });
+  };
+  const auto check = [&](const server::CommandSpec& spec, server::Args args, uint32_t database) {
+    if (spec.operation == server::StateOperation::kChangeSettings) {
+      for (size_t i = 1; i + 1 < args.size(); i += 2)
+        settings_[std::string(args[i])] = args[i + 1] == server::kUnsetList ? "" : args[i + 1];
+    }
+    if (&spec != server::CommandTable::instance().find(server::kEvictCommand)) return;
+    const std::string name = fmt::format("{}/{}", database, args[2]);
+    const std::string& only = settings_["maxmemory-evict-only"];
+    evictions_under_lists_ += only.empty() ? 0 : 1;
+    if ((!only.empty() && !matches(only, name)) || matches(settings_["maxmemory-no-evict"], name))
+      fail_(fmt::format("entry {} evicts the protected key {}", evictions_checked_until_, name));
+  };
+  for (auto next = committed_.upper_bound(evictions_checked_until_); next != committed_.end();
+       ++next) {
+    evictions_checked_until_ = next->first;
+    const raft::Entry& entry = committed_entry(next->first);
+    if (entry.kind == raft::EntryKind::kCommands && entry.payload)
+      server::for_each_command(*entry.payload, check);
+  }
 }
 
 void Safety::check_on_majority(const SimNode& node, const Seen& seen, raft::Index index) {

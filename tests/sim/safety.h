@@ -38,6 +38,7 @@ class Safety {
     return written_.at({index, committed_.at(index).term}).entry;
   }
   uint64_t states() const { return states_; }
+  uint64_t evictions_under_lists() const { return evictions_under_lists_; }
   uint64_t leaders() const { return leader_of_term_.size(); }
   // Called for each new leader.
   std::function<void(const SimNode&)> on_leader;
@@ -93,6 +94,7 @@ class Safety {
   void check_change(const SimNode& node, const raft::Entry& entry);
   void note_membership(const raft::Entry& entry);
   void check_commits(SimNode& node, Seen& seen);
+  void check_evictions();
   void check_on_majority(const SimNode& node, const Seen& seen, raft::Index index);
   void check_progress(const SimNode& node);
   void check_catch_up(const SimNode& node, Seen& seen);
@@ -113,6 +115,9 @@ class Safety {
   std::function<void(std::string)> fail_;
   uint64_t states_ = 0;
   uint64_t messages_ = 0;
+  raft::Index evictions_checked_until_ = 0;
+  std::map<std::string, std::string> settings_;  // at that index
+  uint64_t evictions_under_lists_ = 0;
 
   std::map<raft::NodeId, Seen> seen_;
   // Facts that must stay true.

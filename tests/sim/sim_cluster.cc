@@ -185,7 +185,7 @@ std::vector<std::unique_ptr<Workload>> SimCluster::draw_workloads(
     return workloads;
   }
   if (profile_.only_cache) {
-    workloads.push_back(std::make_unique<Cached>(client, true));
+    workloads.push_back(std::make_unique<Cached>(client, Cached::Policies::kAllKeys));
     return workloads;
   }
   if (character.only_watches) {
@@ -214,7 +214,8 @@ std::vector<std::unique_ptr<Workload>> SimCluster::draw_workloads(
   if (profile_.upgrades > 0) {
     workloads.push_back(std::make_unique<NewCommands>([this] { return check_new_command(); }));
   }
-  if (profile_.caches) workloads.push_back(std::make_unique<Cached>(client, false));
+  if (profile_.caches)
+    workloads.push_back(std::make_unique<Cached>(client, Cached::Policies::kVolatile));
   return workloads;
 }
 
@@ -493,6 +494,7 @@ void SimCluster::sum_up() {
   }
   totals_.states = safety_.states();
   totals_.leaders = safety_.leaders();
+  totals_.evictions_under_lists = safety_.evictions_under_lists();
   totals_.judged = registers_.operations();
   totals_.undecided = registers_.undecided();
   trace_.say("the end:{}", states());

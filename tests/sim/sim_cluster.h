@@ -66,6 +66,7 @@ class SimCluster {
     uint64_t invalidations = 0;    // of a client-side cache
     // What the cluster did.
     uint64_t leaders = 0;
+    uint64_t evictions_under_lists = 0;
     uint64_t snapshots = 0;
     uint64_t installs = 0;
     uint64_t log_cuts = 0;

@@ -34,6 +34,7 @@ constexpr Count kClients[] = {
 };
 constexpr Count kCluster[] = {
     {&Totals::leaders, "leaders"},
+    {&Totals::evictions_under_lists, "evictions beside protected keys"},
     {&Totals::snapshots, "snapshots taken"},
     {&Totals::installs, "installed"},
     {&Totals::log_cuts, "log cuts"},

@@ -38,6 +38,7 @@ Result<ShardReport> parse_shard_report(const Reply& reply, std::chrono::millisec
                      .import_idle_ms = reply.field("import_idle_ms").integer,
                      .keys = reply.field("keys").integer,
                      .used_memory = reply.field("used_memory").integer,
+                     .protected_memory = reply.field("protected_memory").integer,
                      .maxmemory = reply.field("maxmemory").integer,
                      .refuses_imports = reply.field("refuses_imports").integer != 0,
                      .has_slot_conflict = reply.field("slot_conflict").integer != 0,

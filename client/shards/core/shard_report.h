@@ -27,6 +27,7 @@ struct ShardReport {
   int64_t import_idle_ms = 0;
   int64_t keys = 0;  // with hidden ones
   int64_t used_memory = 0;
+  int64_t protected_memory = 0;    // the part that the eviction lists protect
   int64_t maxmemory = 0;           // 0: no limit
   bool refuses_imports = false;    // a member has little disk space
   bool has_slot_conflict = false;  // its leader sees slots with no owner or with two

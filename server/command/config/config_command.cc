@@ -237,7 +237,8 @@ std::span<const CommandSpec> config_subcommands() {
        .complexity = "O(N), where N is the number of settings",
        .arguments = kConfigSetArguments,
        .remark = "An immutable parameter can be set to its current value without an error. "
-                 "`notify-keyspace-events`, `maxmemory-policy`, `maxmemory-samples`, "
+                 "`notify-keyspace-events`, `maxmemory-policy`, `maxmemory-evict-only`, "
+                 "`maxmemory-no-evict`, `maxmemory-samples`, "
                  "`lfu-log-factor` and `lfu-decay-time` are cluster-wide and persistent. "
                  "Inside `MULTI`, they cannot be combined with other settings in one call. "
                  "`requirepass` must be set in a separate call, "

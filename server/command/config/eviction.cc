@@ -74,4 +74,9 @@ void evict(DataContext& context) {
   context.reply.ok();
 }
 
+uint64_t evicted_key_count(const Stats& stats) {
+  const auto calls = stats.commands.find(kEvictCommand);
+  return calls == stats.commands.end() ? 0 : calls->second.calls - calls->second.failed;
+}
+
 }  // namespace raftkv::server

@@ -5,7 +5,9 @@
 #include <optional>
 #include <string_view>
 
+#include "server/command/config/eviction_lists.h"
 #include "server/command/core/command.h"
+#include "server/stats/stats.h"
 #include "storage/data/access_meter.h"
 
 namespace raftkv::server {
@@ -35,6 +37,14 @@ struct EvictionSettings {
   uint32_t samples = 5;   // maxmemory-samples: keys compared to choose one to evict
   // lfu-log-factor and lfu-decay-time; whether accesses are counted follows from the policy.
   data::AccessMeterRules access{};
+  EvictionLists lists{};
+
+  // True if the lists protect the key, or a volatile policy does.
+  bool protects(uint32_t database, const data::Entry& entry) const {
+    if (policy.keys == EvictionPolicy::Keys::kVolatile && data::expiry_of(entry) == data::kNoExpiry)
+      return true;
+    return lists != EvictionLists() && lists.protects(database, data::key_of(entry));
+  }
 };
 
 // RAFT.EVICT ALLKEYS|VOLATILE key. With VOLATILE, the TTL is checked when the command is
@@ -44,5 +54,6 @@ inline constexpr char kEvictCommand[] = "raft.evict";
 std::string_view eviction_scope(const EvictionPolicy& policy);
 std::string validate_eviction(Args args);
 void evict(DataContext& context);
+uint64_t evicted_key_count(const Stats& stats);
 
 }  // namespace raftkv::server

@@ -42,11 +42,27 @@ Result<> set_policy(SharedSettingValues& values, std::string_view text) {
   return {};
 }
 
+template <std::shared_ptr<const EvictionList> EvictionLists::* kList>
+std::string list_text(const SharedSettingValues& values) {
+  const auto& list = values.eviction.lists.*kList;
+  return list != nullptr ? list->text() : std::string(kUnsetList);
+}
+
+template <std::shared_ptr<const EvictionList> EvictionLists::* kList>
+Result<> set_list(SharedSettingValues& values, std::string_view text) {
+  std::shared_ptr<const EvictionList> list;
+  if (text != kUnsetList)
+    list = std::make_shared<EvictionList>(RAFTKV_TRY(EvictionList::parse(text)));
+  values.eviction.lists.*kList = std::move(list);
+  return {};
+}
+
 struct SharedSetting {
   std::string_view name;
   std::string (*text)(const SharedSettingValues&);
   Result<> (*set)(SharedSettingValues&, std::string_view text);
   std::string_view meaning;
+  uint32_t cluster_version = 1;
 };
 constexpr SharedSetting kSettings[] = {
     {kNotifyEvents, [](const SharedSettingValues& values) { return values.events.letters(); },
@@ -59,6 +75,15 @@ constexpr SharedSetting kSettings[] = {
      "The eviction policy that applies when the dataset reaches `maxmemory`. "
      "Accepts Redis's policy names, such as `allkeys-lru` or `volatile-ttl`. "
      "With `noeviction`, no keys are evicted, and writes that need memory are refused."},
+    {kEvictOnlySetting, list_text<&EvictionLists::evict_only>, set_list<&EvictionLists::evict_only>,
+     "If not empty, only the keys that match this list can be evicted. Its items are separated by "
+     "spaces, and consist of a database number or `*`, a slash and a glob pattern: "
+     "`1/* 0/cache:*`. The limit is 64 items and 4,096 bytes. Requires cluster version 5.",
+     kEvictionListsVersion},
+    {kNoEvictSetting, list_text<&EvictionLists::no_evict>, set_list<&EvictionLists::no_evict>,
+     "The keys that are never evicted, even if they match `maxmemory-evict-only`. The list has the "
+     "same form: `*/cache:session:*`. These keys still expire. Requires cluster version 5.",
+     kEvictionListsVersion},
     {"maxmemory-samples",
      [](const SharedSettingValues& values) { return std::to_string(values.eviction.samples); },
      [](SharedSettingValues& values, std::string_view text) {
@@ -132,7 +157,31 @@ std::string_view SharedSettingValues::meaning(std::string_view name) {
 }
 
 std::string SharedSettingValues::text(std::string_view name) const {
-  return setting_named(name)->text(*this);
+  const std::string text = setting_named(name)->text(*this);
+  return text == kUnsetList ? "" : text;
+}
+
+std::string SharedSettingValues::exact_text(std::string_view name) const {
+  // The text for CONFIG GET leaves out "n" after "A".
+  const bool adds_new = name == kNotifyEvents && events.has(EventClass::kNew);
+  return setting_named(name)->text(*this) + (adds_new ? "n" : "");
+}
+
+uint32_t SharedSettingValues::cluster_version(std::string_view name, std::string_view value) {
+  const SharedSetting& setting = *setting_named(name);
+  if (setting.set != set_policy) return setting.cluster_version;
+  return find_eviction_policy(value)->cluster_version();
+}
+
+Result<> SharedSettingValues::check_version(uint32_t version) const {
+  for (const std::string_view name : names()) {
+    const std::string value = exact_text(name);
+    if (value == kUnsetList || cluster_version(name, value) <= version) continue;
+    return std::unexpected(
+        fmt::format("{} '{}' requires cluster version {}; remove --max_cluster_version", name,
+                    value, cluster_version(name, value)));
+  }
+  return {};
 }
 
 Result<> SharedSettingValues::set(std::string_view name, std::string_view value) {

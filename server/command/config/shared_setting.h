@@ -15,6 +15,8 @@
 namespace raftkv::server {
 
 inline constexpr std::string_view kNotifyEvents = "notify-keyspace-events";
+// Stands for an eviction list that has never been set, wherever that must differ from an empty one.
+inline constexpr std::string_view kUnsetList = "(unset)";
 
 struct SharedSettingValues {
   EventClasses events;  // notify-keyspace-events
@@ -25,8 +27,14 @@ struct SharedSettingValues {
   static std::string_view meaning(std::string_view name);
   // The value as CONFIG GET shows it. `name` must be one of names(), in any case.
   std::string text(std::string_view name) const;
+  // The value in a form from which set() restores it.
+  std::string exact_text(std::string_view name) const;
+  // The first cluster version in which the setting can be set to this valid value.
+  static uint32_t cluster_version(std::string_view name, std::string_view value);
   // Parses and sets one of names(). The error is Redis's reason, without "ERR CONFIG SET failed".
   Result<> set(std::string_view name, std::string_view value);
+  // Fails if a value needs a later cluster version.
+  Result<> check_version(uint32_t version) const;
 };
 
 // Validates the cluster-wide settings in a CONFIG SET. Returns the error, or "".

@@ -22,10 +22,12 @@ struct MemoryStats {
   uint64_t counted = 0;             // bytes of dataset and sessions, which the limit applies to
   uint64_t smallest_maxmemory = 0;  // the smallest `maxmemory` of all members, 0: no member has one
   uint64_t counted_peak = 0;
-  uint64_t receipts = 0;        // bytes of the replies that are kept for sidecar proxies
-  uint64_t ceiling = 0;         // 0: none
-  uint64_t safe_maxmemory = 0;  // the highest that fits this node's memory; 0: unknown
-  bool can_evict = false;       // the eviction policy applies to at least one key
+  uint64_t receipts = 0;               // bytes of the replies that are kept for sidecar proxies
+  uint64_t ceiling = 0;                // 0: none
+  uint64_t safe_maxmemory = 0;         // the highest that fits this node's memory; 0: unknown
+  bool can_evict = false;              // eviction can make room for writes
+  uint64_t protected_bytes = 0;        // these two: see ProtectionSurvey
+  std::string_view unmatched_items{};  // valid until the end of the turn
   uint64_t retained = 0;  // bytes of old values that snapshots, digests and unsent replies hold
   uint64_t excess_reply_bytes = 0;   // see MemoryBudget
   bool replies_over_budget = false;  // see MemoryBudget

@@ -140,10 +140,8 @@ void write_info_stats(const InfoSource& source, InfoText& text) {
   text.field("expired_subkeys", stats.expired_fields);
   text.ratio("expired_stale_perc", 0);
   text.field("expired_time_cap_reached_count", 0);
-  const auto evictions = stats.commands.find(kEvictCommand);
-  text.field("evicted_keys", evictions == stats.commands.end()
-                                 ? 0
-                                 : evictions->second.calls - evictions->second.failed);
+  text.field("evicted_keys", evicted_key_count(stats));
+  text.field("evicted_keys_idle_seconds", stats.evicted_idle_seconds);
   text.field("evicted_clients", stats.evicted_clients);
   text.field("evicted_clients_of_members", stats.evicted_clients + stats.of_others.evicted_clients);
   text.field("keyspace_hits", stats.keyspace_hits);

@@ -86,6 +86,7 @@ void write_info_memory(const InfoSource& source, InfoText& text) {
   text.bytes("used_memory_peak", peak);  // the peak of the resident memory
   text.field("used_memory_peak_perc", fmt::format("{:.2f}%", percent(used, peak)));
   text.bytes("used_memory_data_peak", memory_stats.counted_peak);
+  text.bytes("used_memory_protected", memory_stats.protected_bytes);
   text.field("used_memory_overhead", used - dataset);
   text.field("used_memory_startup", memory.at_start);
   text.field("used_memory_dataset", dataset);
@@ -101,6 +102,7 @@ void write_info_memory(const InfoSource& source, InfoText& text) {
   text.field("number_of_libraries", scripts.libraries);
   text.bytes("maxmemory", host.settings.numbers().memory_max_bytes);
   text.field("maxmemory_policy", setting_value(host, "maxmemory-policy"));
+  text.field("maxmemory_can_evict", memory_stats.can_evict ? 1 : 0);
   text.bytes("maxmemory_of_members", memory_stats.smallest_maxmemory);
   text.bytes("maxmemory_safe", memory_stats.safe_maxmemory);
   text.bytes("mem_hard_limit", memory_stats.ceiling);

@@ -88,7 +88,27 @@ const charts = [
   ),
 ];
 
-const COLUMNS = ["second", "leader", "commands", "median_us", "p99_us", "sync_p99_us", "behind", "errors"];
+const percent = (value) => `${value.toFixed(value < 10 || (value > 99 && value < 100) ? 1 : 0)} %`;
+const maxmemory = () => Math.min(...status.members.map((member) => member.memory_max_bytes || Infinity));
+const hitRatio = (s) => (s.hits + s.misses === 0 ? null : (100 * s.hits) / (s.hits + s.misses));
+const protectedShare = (s) => (s.leader === 0 ? null : Math.min(100, (100 * s.protected_bytes) / maxmemory()));
+
+// These appear only with an eviction policy, and only once their condition holds for a sample.
+const cacheCharts = new Map([
+  [new Chart("Hit ratio", [{ name: "", of: hitRatio }], percent, 100), (s) => s.hits + s.misses > 0],
+  [new Chart("Evictions per second", [{ name: "", of: (s) => s.evictions }], count, 10), (s) => s.evictions > 0],
+  [
+    new Chart("Idle time of evicted keys", [{ name: "mean", of: (s) => (s.evictions ? s.evicted_idle_s : null) }], (s) => since(Math.round(s)), 10),
+    (s) => s.evictions > 0,
+  ],
+  [new Chart("Protected share of maxmemory", [{ name: "", of: protectedShare }], percent, 100), (s) => s.protected_bytes > 0],
+]);
+charts.push(...cacheCharts.keys());
+
+const COLUMNS = [
+  ...["second", "leader", "commands", "median_us", "p99_us", "sync_p99_us", "behind", "errors"],
+  ...["hits", "misses", "evictions", "evicted_idle_s", "protected_bytes"],
+];
 
 const learn = (answer) => {
   status = answer;
@@ -263,7 +283,14 @@ const drawCharts = () => {
   // The charts also move on while the node does not answer.
   const now = (status.time_ms + Date.now() - answered) / 1000;
   span = SPANS_S.find((one) => one >= now - samples[0]?.second) ?? SPANS_S.at(-1);
-  for (const chart of charts) chart.draw(samples, now, span, moment);
+  for (const chart of charts) if (chart.box.isConnected) chart.draw(samples, now, span, moment);
+};
+
+const showCacheCharts = () => {
+  const isCache = status.members.some((member) => (member.settings?.["maxmemory-policy"] ?? "noeviction") !== "noeviction");
+  const shown = charts.filter((chart) => !cacheCharts.has(chart) || (isCache && samples.some(cacheCharts.get(chart))));
+  const boxes = shown.map((chart) => chart.box);
+  if (boxes.length !== $("charts").childElementCount || boxes.some((box) => !box.isConnected)) $("charts").replaceChildren(...boxes);
 };
 
 const show = (hasNews) => {
@@ -283,6 +310,7 @@ const show = (hasNews) => {
   const members = [...status.members].sort((a, b) => a.answers - b.answers || a.id - b.id);
   $("members").replaceChildren(...members.map(memberRow));
   if (hasNews) showEvents();
+  showCacheCharts();
   drawCharts();
 };
 
@@ -322,7 +350,7 @@ const ask = async () => {
 };
 
 for (const chart of charts) {
-  $("charts").append(chart.box);
+  if (!cacheCharts.has(chart)) $("charts").append(chart.box);
   chart.drawing.addEventListener("pointermove", (pointer) => {
     if (status === null) return;
     const box = chart.drawing.getBoundingClientRect();

@@ -21,12 +21,6 @@ constexpr char kExemptUsersFile[] = "/.exempt-users";
 // No entry has this index, so users that are remembered until then stay until finish_start().
 constexpr uint64_t kUntilStartFinishes = UINT64_MAX;
 
-bool needs_upgrade(const StateMachine& state, std::string_view name, std::string_view value) {
-  SharedSettings settings;
-  return settings.set(name, value) &&
-         settings.eviction.policy.cluster_version() > state.cluster_version();
-}
-
 std::optional<std::set<std::string>> read_names(const std::string& path) {
   std::ifstream file(path);
   if (!file) return std::nullopt;
@@ -63,6 +57,7 @@ void end_user_exemptions(const std::string& data_dir, std::string_view acl_text)
 
 Result<> DeclaredSettings::start() {
   starts_alone_ = replica_->members().all().size() == 1 && config_.replica.shard == 1;
+  guard_evictions();
   if (!starts_alone_) {
     warn_about_stored_users();
     return {};
@@ -128,16 +123,16 @@ DeclaredSettings::Command DeclaredSettings::plan_settings() const {
   if (disables_eviction_) values["maxmemory-policy"] = "noeviction";
   Command command;
   for (const auto& [name, value] : values) {
+    if (replica_->state().settings().exact_text(name) == value) continue;
     // The command is atomic, so this value would keep the other settings from being applied.
-    if (needs_upgrade(replica_->state(), name, value)) {
+    if (SharedSettings::cluster_version(name, value) > replica_->state().cluster_version()) {
       events_.report(Severity::kWarning, "settings",
                      fmt::format("{} '{}' is not applied, because it requires a newer cluster "
                                  "version. Run 'raftkv-cli upgrade finish', then use CONFIG SET.",
                                  name, value));
       continue;
     }
-    if (replica_->state().settings().exact_text(name) != value)
-      command.insert(command.end(), {name, value});
+    command.insert(command.end(), {name, value});
   }
   if (!command.empty()) command.insert(command.begin(), "raft.setting");
   return command;
@@ -191,11 +186,38 @@ void DeclaredSettings::execute(const Command& command) {
   replica_->executor().execute_without_client([&](Item& item) { item.run_as_logged(words, 0); });
 }
 
+// Shards get their settings and users from shard 1, by a protocol that this class would bypass.
+bool DeclaredSettings::is_sharded() const {
+  return config_.replica.shard != 1 || replica_->state().shard().checks_slots();
+}
+
+// Returns the name of such a list, or "".
+std::string_view DeclaredSettings::unstored_list() const {
+  const EvictionLists& stored = replica_->state().settings().eviction.lists;
+  for (const auto& [name, value] : config_.given.cluster_wide()) {
+    if (value.empty()) continue;
+    if (name == kEvictOnlySetting && stored.evict_only == nullptr) return kEvictOnlySetting;
+    if (name == kNoEvictSetting && stored.no_evict == nullptr) return kNoEvictSetting;
+  }
+  return {};
+}
+
+void DeclaredSettings::guard_evictions() {
+  const bool is_pending = !executed_at_ && !is_sharded() &&
+                          (starts_alone_ || !replica_->state().has_committed_writes());
+  replica_->executor().evictions().suspend(is_pending || !unstored_list().empty());
+}
+
 bool DeclaredSettings::apply() {
+  const bool stored = store_declarations();
+  guard_evictions();
+  return stored;
+}
+
+bool DeclaredSettings::store_declarations() {
   Consensus& consensus = replica_->consensus();
   const StateMachine& state = replica_->state();
-  // Shards get their settings and users from shard 1, by a protocol that this would bypass.
-  const bool sharded = config_.replica.shard != 1 || state.shard().checks_slots();
+  const bool sharded = is_sharded();
   if (starts_alone_) {
     const bool committed = executed_at_ && state.databases().undo().is_committed(*executed_at_);
     if (committed && !deleted_.empty())
@@ -258,9 +280,11 @@ void DeclaredSettings::report_differences() {
   if (config_.replica.shard == 1 ? !state.has_committed_writes() : !state.shard().shares_state()) {
     return;
   }
+  process_.unstored_list = unstored_list();
   std::string text;
   for (const auto& [name, value] : config_.given.cluster_wide()) {
-    if (state.settings().exact_text(name) == value) continue;
+    if (state.settings().exact_text(name) == value || state.settings().text(name) == value)
+      continue;
     text += fmt::format("This node is configured with {} '{}', but the cluster uses '{}'. ", name,
                         value, state.settings().exact_text(name));
   }

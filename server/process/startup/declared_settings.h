@@ -2,6 +2,9 @@
 // them at each start. A larger cluster applies them only as its first write, because its nodes may
 // disagree, and a failover must not change a setting.
 //
+// The node evicts no key before that has happened, nor while it is configured with an eviction list
+// that the cluster has never stored: the operator believes that those keys are protected.
+//
 // A single node does the same with the users and the password of a Redis configuration. It lists
 // the names of all that it declares in DATA_DIR/.declared, to notice when a line has been deleted.
 // An aclfile is the complete list of users, except for those that the node already had when that
@@ -16,6 +19,7 @@
 
 #include <string_view>
 #include "server/command/acl/users.h"
+#include "server/health/process_status.h"
 #include "server/process/loop/event_reporter.h"
 #include "server/replica/replica_views.h"
 #include "server/settings/config.h"
@@ -28,8 +32,9 @@ void end_user_exemptions(const std::string& data_dir, std::string_view acl_text)
 class DeclaredSettings {
  public:
   // The references must outlive this object.
-  DeclaredSettings(const Config& config, const ReplicaSlot& replica, EventReporter& events)
-      : config_(config), replica_(replica), events_(events) {}
+  DeclaredSettings(const Config& config, const ReplicaSlot& replica, EventReporter& events,
+                   ProcessStatus& process)
+      : config_(config), replica_(replica), events_(events), process_(process) {}
 
   // Call this once the stored users are loaded, before any client is served. Blocks.
   Result<> start();
@@ -48,6 +53,10 @@ class DeclaredSettings {
   Result<> read_users();
   bool is_deleted(const std::string& user) const;
   void record_exempt_users() const;
+  bool is_sharded() const;
+  std::string_view unstored_list() const;
+  void guard_evictions();
+  bool store_declarations();
   Command plan_settings() const;
   Command override_users(acl::UserSet stored);
   void execute(const Command& command);
@@ -57,6 +66,7 @@ class DeclaredSettings {
   const Config& config_;
   const ReplicaSlot& replica_;
   EventReporter& events_;
+  ProcessStatus& process_;
 
   std::string acl_text_;  // the declared users
   bool declares_password_ = false;

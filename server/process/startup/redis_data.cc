@@ -8,8 +8,10 @@
 #include <filesystem>
 #include <fstream>
 #include <iterator>
+#include <map>
 #include <memory>
 #include <optional>
+#include <ranges>
 #include <string>
 #include <string_view>
 #include <tuple>
@@ -85,7 +87,21 @@ void examine_log(const std::string& data_dir, raft::Index index, StartFacts& fac
   facts.has_unsaved_writes |= !read;
 }
 
-// Reads only the start of the file, because the shard record precedes all keys.
+// By the index of the snapshot.
+std::map<raft::Index, std::string> snapshot_paths(const std::string& data_dir) {
+  std::map<raft::Index, std::string> paths;
+  std::error_code error;
+  for (std::filesystem::directory_iterator it(data_dir + "/snapshots", error), end;
+       !error && it != end; it.increment(error)) {
+    storage::SnapshotId id;
+    if (storage::parse_snapshot_name(it->path().filename().string(), id))
+      paths.emplace(id.index, it->path().string());
+  }
+  return paths;
+}
+
+// Finds the present and former members and shards whose log entries have been compacted. Reads only
+// the start of the file, because the shard record precedes all keys.
 bool snapshot_shows_other_nodes(const std::string& path) {
   using RdbItem = storage::RdbReader::Item;
   auto file = storage::RdbFile::open(path);
@@ -106,16 +122,44 @@ bool snapshot_shows_other_nodes(const std::string& path) {
   return members.contexts.size() > 1 || !UsedIds(members).empty();
 }
 
-// Finds the present and former members and shards whose log entries have been compacted.
-bool snapshots_show_other_nodes(const std::string& data_dir) {
-  std::error_code error;
-  for (std::filesystem::directory_iterator it(data_dir + "/snapshots", error), end;
-       !error && it != end; it.increment(error)) {
-    storage::SnapshotId id;
-    if (!storage::parse_snapshot_name(it->path().filename().string(), id)) continue;
-    if (snapshot_shows_other_nodes(it->path().string())) return true;
+// Keys that were changed during the snapshot may precede the settings, so this reads the whole
+// file.
+Result<SharedSettings> settings_in_snapshot(const std::string& path) {
+  using RdbItem = storage::RdbReader::Item;
+  auto file = RAFTKV_TRY(storage::RdbFile::open(path));
+  storage::RdbReader reader(file, {.own = true, .skips_containers = true});
+  storage::SnapshotHeaderReader fields;
+  Result<RdbItem> item;
+  while ((item = reader.next()) && *item != RdbItem::kEnd) {
+    if (*item == RdbItem::kAux && reader.name().ends_with(SharedSettings::kName))
+      RAFTKV_TRY(fields.take(reader.name(), reader.value()));
   }
-  return false;
+  const std::string bytes = fields.take_parts()[std::string(SharedSettings::kName)];
+  if (!item && bytes.empty()) return std::unexpected(item.error());
+  return SharedSettings::decode(bytes);
+}
+
+// The settings of a stopped single node, as far as its files can still be read.
+SharedSettings read_stored_settings(const std::string& data_dir) {
+  const auto paths = snapshot_paths(data_dir);
+  const auto saved =
+      paths.empty() ? SharedSettings() : settings_in_snapshot(paths.rbegin()->second);
+  SharedSettings settings = saved.value_or(SharedSettings());
+  const auto apply = [&settings](const CommandSpec& spec, Args args, uint32_t) {
+    if (spec.operation != StateOperation::kChangeSettings) return;
+    for (size_t i = 1; i + 1 < args.size(); i += 2)
+      std::ignore = settings.set(args[i], args[i + 1]);
+  };
+  const auto log = storage::LogView::open(data_dir + "/log");
+  const bool is_read = log && (*log)->read((*log)->first(), [&](const raft::Entry& entry) {
+    if (entry.payload && entry.kind == raft::EntryKind::kCommands)
+      for_each_command(*entry.payload, apply);
+    return true;
+  });
+  LOG_IF(WARNING, !saved || !is_read)
+      << "the old data is damaged; if you have set " << kEvictOnlySetting << " or "
+      << kNoEvictSetting << " with CONFIG SET, check their values";
+  return settings;
 }
 
 bool is_redis_style(const std::string& data_dir) {
@@ -192,6 +236,7 @@ class RedisAdoption {
   std::unexpected<Error> refusal() const;
   std::string reason_for_refusal() const;
   Result<> carry_users_over();
+  Result<> carry_eviction_lists_over();
   Result<> import();
   void identify_server();
   void accept_files();
@@ -269,7 +314,9 @@ void RedisAdoption::gather_facts(bool only_checks) {
   const raft::Index saved = record_.saved.shard_id == identity_.shard_id ? record_.saved.index : 0;
   // A Redis that ran beside this node has never loaded what the node saved.
   examine_log(config_.data_dir, record_.overlapped ? std::min(saved, kImportIndex) : saved, facts_);
-  if (snapshots_show_other_nodes(config_.data_dir)) facts_.node = Node::kClustered;
+  if (std::ranges::any_of(std::views::values(snapshot_paths(config_.data_dir)),
+                          snapshot_shows_other_nodes))
+    facts_.node = Node::kClustered;
 }
 
 Result<> RedisAdoption::load(bool only_checks) {
@@ -425,7 +472,23 @@ Result<> RedisAdoption::carry_users_over() {
   return {};
 }
 
+// Redis's files have no settings, while maxmemory-policy comes back with the configuration.
+Result<> RedisAdoption::carry_eviction_lists_over() {
+  if (has_data()) {
+    const SharedSettings stored = read_stored_settings(config_.data_dir);
+    record_.evict_only = stored.text(kEvictOnlySetting);
+    record_.no_evict = stored.text(kNoEvictSetting);
+  } else if (record_.importing.empty()) {
+    return {};
+  }
+  SharedSettings& settings = loaded_->settings;
+  if (!record_.evict_only.empty()) RAFTKV_TRY(settings.set(kEvictOnlySetting, record_.evict_only));
+  if (!record_.no_evict.empty()) RAFTKV_TRY(settings.set(kNoEvictSetting, record_.no_evict));
+  return settings.check_version(options_.cluster_version);
+}
+
 Result<> RedisAdoption::import() {
+  RAFTKV_TRY(carry_eviction_lists_over());
   RAFTKV_TRY(carry_users_over());
   identify_server();
   // The random part tells this import from an earlier one of the same files.

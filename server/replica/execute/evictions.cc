@@ -16,6 +16,14 @@ constexpr std::string_view kTooMuchDataError =
 
 constexpr size_t kExcessKeysAtOnce = 1000;
 
+// A write may examine about one protected key for each byte that it adds. So while a sweep through
+// all keys finds nothing to evict, the data grows by no more than a byte per key.
+constexpr uint64_t kSearchNsPerByte = 100;
+constexpr uint64_t kSearchNsMin = 250'000;
+// For a write that fails unless the search succeeds: enough for over 100,000 keys.
+constexpr uint64_t kLastSearchNs = 15'000'000;
+constexpr uint64_t kBackgroundSearchNs = 2'000'000;
+
 const CommandSpec& evict_command() {
   static const CommandSpec& spec = *CommandTable::instance().find(kEvictCommand);
   return spec;
@@ -68,15 +76,45 @@ size_t excess_of_change_streams(const StateMachine& state) {
 
 }  // namespace
 
+// With a smaller supply, writes could add protected keys faster than sweeps find evictable ones.
+bool Evictions::has_enough_candidates() const {
+  return has_candidates() &&
+         evictor_.supply().value_or(SIZE_MAX) >= memory_.limits().smallest() / 50;
+}
+
+// A measured supply is valid only while the data stays above the limit, where writes that add keys
+// are refused. Other writes can still make a key evictable, by changing its name, database or TTL.
+void Evictions::revise_supply(const Item& item, size_t used_before) {
+  static const CommandSpec* const kSwapDatabases = CommandTable::instance().find("swapdb");
+  if (used_before <= memory_.limits().smallest()) return evictor_.forget_supply();
+  if (item.memory_class() == MemoryClass::kLimited) return;
+  for_each_command(item.records(), [&](const CommandSpec& spec, Args args, uint32_t) {
+    if (unwrap(spec, args).spec == kSwapDatabases) evictor_.forget_supply();
+  });
+  for (const DatabaseKey& written : keys_in_records(item.records())) {
+    state_.databases().for_each([&](uint32_t database, const data::Keyspace& keyspace) {
+      const data::Entry* entry = keyspace.find_stored(written.key);
+      if (entry != nullptr && !state_.settings().eviction.protects(database, *entry))
+        evictor_.add_supply(data::memory_of(*entry));
+    });
+  }
+}
+
 void Evictions::make_room(Item& item, size_t used_before) {
+  if (evictor_.measures_supply()) [[unlikely]]
+    revise_supply(item, used_before);
   if (!memory_.exhausted() || memory_.used() <= used_before) return;
   const size_t most = memory_.max_used_after(item.memory_class());
   size_t evicted = 0;
-  if (memory_.used() - used_before <= most) {
+  Stats& stats = state_.counter().stats();
+  const uint64_t idle_seconds_before = stats.evicted_idle_seconds;
+  if (const size_t added = memory_.used() - used_before; added <= most) {
     size_t target = std::max<size_t>(memory_.limits().smallest(), used_before);
     target += expire(item, target, SIZE_MAX);
-    if (evictor_.has_candidates())
-      evicted = evict(item, target, SIZE_MAX, keys_in_records(item.records()));
+    evictor_.allow_search(memory_.used() > most ? kLastSearchNs
+                                                : std::clamp(added * kSearchNsPerByte, kSearchNsMin,
+                                                             kSearchNsPerTurn));
+    if (has_candidates()) evicted = evict(item, target, SIZE_MAX, keys_in_records(item.records()));
   }
   if (memory_.used() <= std::max(most, used_before)) return;
   // Consumers need memory for their pending lists, or they could not relieve a change stream.
@@ -87,21 +125,34 @@ void Evictions::make_room(Item& item, size_t used_before) {
   }
   item.stop(kTooMuchDataError);
   for (; evicted > 0; --evicted) state_.counter().uncount_call(evict_command());
+  stats.evicted_idle_seconds = idle_seconds_before;
 }
 
 void Evictions::limit_import(Item& item, size_t used_before) {
   const size_t limit = memory_.limits().smallest();
   if (limit == 0 || memory_.used() <= std::max(limit / 10 * 9, used_before)) return;
-  if (evictor_.has_candidates() && evictor_.choose(item.clock().now)) return;
+  evictor_.allow_search(kLastSearchNs);
+  if (memory_.protection().bytes() <= limit / 10 * 9 && has_candidates() &&
+      evictor_.choose(item.clock().now))
+    return;
   item.stop(
       "OOM the imported slots would use more than 90% of this shard's maxmemory; increase "
       "maxmemory or move fewer slots");
 }
 
-void Evictions::evict_excess(Item& item) {
+bool Evictions::evict_excess(Item& item) {
   expire(item, memory_.limits().smallest(), kExcessKeysAtOnce);
-  if (item.wrote() && has_expired_keys(item, state_)) return;  // the next turn continues
+  if (item.wrote() && has_expired_keys(item, state_)) return false;  // the next turn continues
+  evictor_.allow_search(kBackgroundSearchNs);
   evict(item, memory_.limits().smallest(), kExcessKeysAtOnce, {});
+  return evictor_.is_out_of_time();
+}
+
+void Evictions::end_turn(bool leads, bool idle, raft::MonotonicUs now_us) {
+  turn_search_ns_max_ = evictor_.search_ns() + kSearchNsPerTurn;
+  if (evictor_.measures_supply() && (!leads || !memory_.exhausted())) evictor_.forget_supply();
+  // Keys that a change stream or a slot move kept from being evicted may be free to go now.
+  if (idle && memory_.protection().advance(now_us)) evictor_.add_supply(1);
 }
 
 size_t Evictions::expire(Item& item, size_t target, size_t steps_max) {
@@ -127,6 +178,9 @@ size_t Evictions::evict(Item& item, size_t target, size_t keys_max,
     // command.
     const size_t bytes = item.records().size() + encoded_size(words);
     if (item.wrote() && bytes > options_.command_bytes_max) break;
+    const data::Entry& entry = *state_.keyspace(key->database).find_stored(key->key);
+    state_.counter().stats().evicted_idle_seconds += static_cast<uint64_t>(
+        state_.access_meter().idle_seconds(data::access_of(entry), item.clock().now));
     resp::ReplyWriter reply(discarded_reply_);
     item.run(evict_command(), words, key->database, reply, nullptr);
     discarded_reply_.clear();

@@ -60,7 +60,7 @@ bool Executor::may_write_ignoring_back_pressure() const {
 }
 
 bool Executor::may_write() const {
-  return may_write_ignoring_back_pressure() && !writes_held_ &&
+  return may_write_ignoring_back_pressure() && !writes_held_ && !evictions_.holds_writes() &&
          batches_.unproposed_bytes() < consensus_.options().queue_bytes_max &&
          !memory_.undo_log_is_full();
 }
@@ -238,7 +238,9 @@ raft::Index Executor::propose_barrier(const InternalEntry& entry) {
 void Executor::advance() {
   evicting_ = false;
   if (evictions_.has_excess() && may_write_unasked()) {
-    evicting_ = execute_without_client([this](Item& item) { evictions_.evict_excess(item); });
+    bool searching = false;
+    const auto evict = [&](Item& item) { searching = evictions_.evict_excess(item); };
+    evicting_ = execute_without_client(evict) || searching;
   }
   cleaning_ = cleaner_.has_work() && may_write_unasked();
   if (cleaning_) execute_without_client([this](Item& item) { cleaner_.clean_slice(item); });
@@ -323,6 +325,7 @@ void Executor::begin_leading() {
 }
 
 void Executor::end_turn() {
+  evictions_.end_turn(is_ready_leader(), idle(), consensus_.monotonic_us());
   if (batches_.empty() || gates_.is_open({.batch = newest_large_batch_}))
     memory_.clear_entry_charge();
   snapshot_due_ = !batches_.empty() && dataset_.snapshots().is_due(state_);

@@ -107,6 +107,7 @@ class Executor {
 
   ScriptRunner& scripts() { return scripts_; }
   const ScriptRunner& scripts() const { return scripts_; }
+  Evictions& evictions() { return evictions_; }
   const Evictions& evictions() const { return evictions_; }
 
   // Proposes an entry that must be applied to exactly the writes before it. Later writes wait until
@@ -130,7 +131,9 @@ class Executor {
   // Rolls back all uncommitted writes, and answers the clients that wait for them.
   void roll_back();
   // True if advance() has more to do at once.
-  bool more() const { return scripts_.paused() || evicting_ || cleaning_; }
+  bool more() const {
+    return scripts_.paused() || evicting_ || cleaning_ || evictions_.holds_writes();
+  }
   raft::MonotonicUs next_deadline() const { return expiry_deadline(); }
 
  private:

@@ -132,7 +132,7 @@ void Item::show_shard(const CommandSpec& spec, resp::ReplyWriter& reply) {
   const bool password_required = host.services.access().password_required();
   const bool password_in_log = users.changes != 0 && !users.find(acl::kDefaultUser)->nopass();
   const ShardLink* own = link_to(shard.number(), host.cluster.shard_links());
-  reply.map(19);
+  reply.map(20);
   number_field(reply, "number", shard.number());
   text_field(reply, "phase", name_of(shard.phase()));
   text_field(reply, "record", shard.record().encode());
@@ -142,6 +142,7 @@ void Item::show_shard(const CommandSpec& spec, resp::ReplyWriter& reply) {
   number_field(reply, "import_idle_ms", static_cast<uint64_t>(state_.import().idle_ms(clock_.now)));
   number_field(reply, "keys", state_.databases().size());
   number_field(reply, "used_memory", memory_.used());
+  number_field(reply, "protected_memory", memory_.protection().bytes());
   number_field(reply, "maxmemory", memory_.limits().smallest());
   number_field(reply, "refuses_imports",
                own != nullptr && own->summary && own->summary->refuses_imports ? 1 : 0);

@@ -24,9 +24,14 @@ constexpr size_t kSamplingRounds = 16;
 constexpr size_t kDatabasesPerRanking = 8;
 constexpr uint64_t kFavoredRounds = 16;
 constexpr data::TimeMs kHistoryMs = 1000;
+// For how many rounds a database is not sampled after a sample had only protected keys.
+constexpr uint64_t kSkippedRounds = 32;
 
-size_t evictable_key_count(const Keyspace& keyspace, const EvictionPolicy& policy) {
-  return policy.keys == Keys::kAll ? keyspace.size() : keyspace.size_with_expiry();
+size_t evictable_keys_max(uint32_t database, const Keyspace& keyspace,
+                          const EvictionSettings& settings) {
+  const size_t keys =
+      settings.policy.keys == Keys::kAll ? keyspace.size() : keyspace.size_with_expiry();
+  return keys != 0 && settings.lists.protects_all_of(database) ? 0 : keys;
 }
 
 // The counter decides, as in Redis. But most counters decay to 0 within minutes, where Redis would
@@ -58,21 +63,41 @@ bool outweighs_its_events(std::span<const ChangeRule* const> blocked, uint32_t d
 
 bool Evictor::has_candidates() const {
   const EvictionPolicy& policy = state_.settings().eviction.policy;
-  if (policy.keys == Keys::kNone || state_.in_import_mode()) return false;
+  if (policy.keys == Keys::kNone || state_.in_import_mode() || supply() == 0u) return false;
   bool any = false;
-  state_.databases().for_each([&](uint32_t, const Keyspace& keyspace) {
-    any = any || evictable_key_count(keyspace, policy) != 0;
+  state_.databases().for_each([&](uint32_t number, const Keyspace& keyspace) {
+    any = any || evictable_keys_max(number, keyspace, state_.settings().eviction) != 0;
   });
   return any;
 }
 
+std::optional<size_t> Evictor::supply() const {
+  return !supply_ || settings_have_changed() ? std::nullopt : supply_;
+}
+
+void Evictor::add_supply(size_t bytes) {
+  if (supply_) *supply_ += bytes;
+  if (found_bytes_) *found_bytes_ += bytes;
+}
+
+bool Evictor::settings_have_changed() const {
+  const EvictionSettings& settings = state_.settings().eviction;
+  return settings.policy != pool_policy_ || settings.lists != lists_;
+}
+
 bool Evictor::is_evictable(uint32_t database, const data::Entry& entry) const {
+  if (state_.settings().eviction.protects(database, entry)) return false;
   if (!blocked_rules_.empty() && !outweighs_its_events(blocked_rules_, database, entry))
     return false;
   if (state_.change_rules().is_stream({database, data::key_of(entry)})) return false;
-  if (state_.shard().imports(data::key_of(entry))) return false;
-  return state_.settings().eviction.policy.keys == Keys::kAll ||
-         data::expiry_of(entry) != data::kNoExpiry;
+  return !state_.shard().imports(data::key_of(entry));
+}
+
+// True if the key is evictable and live. The time for any other key counts against the allowance.
+bool Evictor::examine(uint32_t database, const data::Entry& entry, data::TimeMs now) {
+  if (is_evictable(database, entry) && !data::is_due(data::expiry_of(entry), now)) return true;
+  if (!lists_.empty()) search_ns_ += lists_.cost_ns(data::key_of(entry));
+  return false;
 }
 
 Evictor::Score Evictor::score_of(const data::Entry& entry, data::TimeMs now) const {
@@ -105,7 +130,7 @@ void Evictor::list_databases(data::TimeMs now) {
   databases_.clear();
   state_.databases().for_each([&](uint32_t number, const Keyspace& keyspace) {
     if (number >= history_.size()) history_.resize(number + 1);
-    if (evictable_key_count(keyspace, pool_policy_) == 0) {
+    if (evictable_keys_max(number, keyspace, state_.settings().eviction) == 0) {
       history_[number] = {};
     } else {
       databases_.push_back(number);
@@ -147,31 +172,26 @@ void Evictor::sample_keys(uint32_t database, data::TimeMs now) {
   History& history = history_[database];
   history.sampled_round = round_;
   history.best = INT64_MIN;
+  if (round_ < history.skipped_until_round || is_out_of_time()) return;
   size_t found = 0;
   size_t visited = 0;
   const auto visit = [&](const data::Entry& entry) {
     ++visited;
-    if (!is_evictable(database, entry)) return;
     // Keys that cannot be chosen now must not crowd the others out of the pool.
-    const DatabaseKeyView key{database, data::key_of(entry)};
-    if (is_spared(key) || data::is_due(data::expiry_of(entry), now)) return;
+    if (!examine(database, entry, now) || is_spared({database, data::key_of(entry)})) return;
     ++found;
-    Score score = score_of(entry, now);
-    // Otherwise a key's position in its bucket would decide.
-    if (pool_policy_.order == Order::kRandom) score -= static_cast<uint32_t>(random_.next());
-    history.best = std::max(history.best, score);
-    add_to_pool(key, score);
+    history.best = std::max(history.best, add_to_pool(database, entry, now));
   };
 
   const Keyspace& keyspace = state_.databases().at(database);
-  const size_t evictable = evictable_key_count(keyspace, pool_policy_);
+  const size_t evictable = evictable_keys_max(database, keyspace, state_.settings().eviction);
   const auto wanted =
       std::min<size_t>({state_.settings().eviction.samples, kSamplesMax, evictable});
   if (evictable * kVisitsPerSample >= keyspace.size()) {
     const size_t visited_max = std::min(keyspace.size(), kVisitsPerSample * wanted);
     // Neighbours in the hash table are as good as random keys.
     uint64_t cursor = random_.next();
-    while (found < wanted && visited < visited_max)
+    while (found < wanted && visited < visited_max && !is_out_of_time())
       cursor = keyspace.scan(cursor, wanted - found, std::cref(visit));
   }
   if (found < wanted)
@@ -179,15 +199,40 @@ void Evictor::sample_keys(uint32_t database, data::TimeMs now) {
   if (found == 0 || pool_policy_.order == Order::kShortestTtl) {
     if (const data::Entry* first = keyspace.expiring_after(now)) visit(*first);
   }
+  if (found == 0 && !lists_.empty()) history.skipped_until_round = round_ + kSkippedRounds;
 }
 
-void Evictor::add_to_pool(DatabaseKeyView key, Score score) {
-  if (pool_.size() == kPoolMax && score <= pool_.front().score) return;
+// Adds candidates to the pool until it has a sample's worth, or the time is up.
+void Evictor::sweep(data::TimeMs now) {
+  const size_t wanted = std::min<size_t>(state_.settings().eviction.samples, kPoolMax);
+  const auto includes = [&](uint32_t database) {
+    return std::ranges::binary_search(databases_, database);
+  };
+  const auto visit = [&](uint32_t database, const data::Entry& entry) {
+    if (!examine(database, entry, now)) return;
+    if (found_bytes_) *found_bytes_ += data::memory_of(entry);
+    if (!is_spared({database, data::key_of(entry)})) add_to_pool(database, entry, now);
+  };
+  // The first pass may have begun earlier, so only the second is sure to see every key.
+  for (int passes = 0; passes < 2 && pool_.size() < wanted && !is_out_of_time();) {
+    if (!sweep_.step(state_.databases(), includes, visit)) continue;
+    supply_ = std::exchange(found_bytes_, 0);
+    ++passes;
+  }
+}
+
+Evictor::Score Evictor::add_to_pool(uint32_t database, const data::Entry& entry, data::TimeMs now) {
+  Score score = score_of(entry, now);
+  // Otherwise a key's position in its bucket would decide.
+  if (pool_policy_.order == Order::kRandom) score -= static_cast<uint32_t>(random_.next());
+  if (pool_.size() == kPoolMax && score <= pool_.front().score) return score;
+  const DatabaseKeyView key{database, data::key_of(entry)};
   const auto same = [&](const Candidate& one) { return DatabaseKeyView(one.key) == key; };
-  if (std::ranges::any_of(pool_, same)) return;
+  if (std::ranges::any_of(pool_, same)) return score;
   if (pool_.size() == kPoolMax) pool_.erase(pool_.begin());
   pool_.insert(std::ranges::lower_bound(pool_, score, {}, &Candidate::score),
                {DatabaseKey(key), score});
+  return score;
 }
 
 // Removes and returns the pool's best candidate. A key that was accessed since it was sampled has a
@@ -209,10 +254,12 @@ std::optional<DatabaseKey> Evictor::take_best(data::TimeMs now) {
 }
 
 std::optional<DatabaseKey> Evictor::choose(data::TimeMs now, std::span<const DatabaseKey> spared) {
-  if (const EvictionPolicy& policy = state_.settings().eviction.policy; policy != pool_policy_) {
+  if (settings_have_changed()) {
     pool_.clear();
     history_.clear();
-    pool_policy_ = policy;
+    forget_supply();
+    pool_policy_ = state_.settings().eviction.policy;
+    lists_ = state_.settings().eviction.lists;
   }
   spared_ = spared;
   blocked_rules_.clear();
@@ -225,8 +272,8 @@ std::optional<DatabaseKey> Evictor::choose(data::TimeMs now, std::span<const Dat
   if (databases_.empty()) return std::nullopt;
   const bool is_random = pool_policy_.order == Order::kRandom;
   // Enough rounds to reach every database, in case only one has a key that is not spared.
-  const size_t rounds =
-      kSamplingRounds + databases_.size() / (is_random ? 1 : kDatabasesPerRanking);
+  const size_t rounds = (lists_.empty() ? kSamplingRounds : 1) +
+                        databases_.size() / (is_random ? 1 : kDatabasesPerRanking);
   for (size_t attempt = 0; attempt < rounds; ++attempt) {
     ++round_;
     if (is_random) {
@@ -236,7 +283,8 @@ std::optional<DatabaseKey> Evictor::choose(data::TimeMs now, std::span<const Dat
     }
     if (auto choice = take_best(now)) return choice;
   }
-  return std::nullopt;
+  if (!lists_.empty()) sweep(now);
+  return take_best(now);
 }
 
 }  // namespace raftkv::server

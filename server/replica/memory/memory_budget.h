@@ -28,6 +28,7 @@
 #include "server/replica/core/replica_options.h"
 #include "server/replica/core/replica_ports.h"
 #include "server/replica/memory/memory_limits.h"
+#include "server/replica/memory/protection_survey.h"
 #include "server/replica/state/state_machine.h"
 
 namespace raftkv::server {
@@ -53,6 +54,8 @@ class MemoryBudget {
 
   MemoryLimits& limits() { return limits_; }
   const MemoryLimits& limits() const { return limits_; }
+  ProtectionSurvey& protection() { return protection_; }
+  const ProtectionSurvey& protection() const { return protection_; }
 
   // Bytes of the executed state, without garbage that waits to be freed. Receipts do not count
   // either, because they exist only briefly and must not evict keys.
@@ -150,6 +153,7 @@ class MemoryBudget {
   const ReplicaPorts& ports_;
   const ReplicaOptions& options_;
   MemoryLimits limits_;
+  ProtectionSurvey protection_{state_};
   size_t used_peak_ = 0;
   size_t entry_charge_ = 0;
   size_t reserved_ = 0;

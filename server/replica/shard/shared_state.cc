@@ -46,8 +46,10 @@ SharedState::SharedState(const StateMachine& state)
   if (const acl::UserSet& users = state.users().executed(); users.changes != 0) {
     for (const auto& [name, user] : users.all()) users_.emplace(name, user->encode());
   }
-  for (const std::string_view name : SharedSettings::names())
-    settings_.emplace(name, state.settings().exact_text(name));
+  for (const std::string_view name : SharedSettings::names()) {
+    const std::string value = state.settings().exact_text(name);
+    if (value != kUnsetList) settings_.emplace(name, value);
+  }
   for (const auto& [name, library] : state.libraries().all()) {
     library_codes_.emplace(name, library->code);
     library_functions_.emplace(name, encode_functions(library->functions));
@@ -101,10 +103,14 @@ std::vector<std::vector<std::string>> SharedState::commands_from(const SharedSta
   for (const auto& [name, rules] : old.users_) {
     if (!users_.empty() && !users_.contains(name)) commands.push_back({"ACL", "DELUSER", name, ""});
   }
-  for (const auto& setting : settings_) {
-    // A later release may have more settings. This one can ignore them while they have defaults.
-    if (old.settings_.contains(setting.first) && lacks(old.settings_, setting))
-      commands.push_back({"RAFT.SETTING", setting.first, setting.second});
+  // A later release may have more settings. This one can ignore them while they have defaults.
+  for (const std::string_view name : SharedSettings::names()) {
+    const auto value_in = [name](const ByName& settings) {
+      const auto found = settings.find(std::string(name));
+      return found != settings.end() ? found->second : SharedSettings().exact_text(name);
+    };
+    if (value_in(settings_) != value_in(old.settings_))
+      commands.push_back({"RAFT.SETTING", std::string(name), value_in(settings_)});
   }
   // Deletions come first, because a function may have moved to another library.
   for (const auto& library : old.library_codes_) {

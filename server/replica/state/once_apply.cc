@@ -129,8 +129,8 @@ void StateMachine::run_operation(const CommandSpec& spec, DataContext& context) 
       for (size_t i = 1; i + 1 < args.size(); i += 2) {
         RAFTKV_CHECK(settings_.set(args[i], args[i + 1]),
                      "the log holds a setting that this version does not know; upgrade this node");
+        if (!context.require_version(SharedSettings::cluster_version(args[i], args[i + 1]))) return;
       }
-      if (!context.require_version(settings_.eviction.policy.cluster_version())) return;
       access_meter_.set_rules(settings_.eviction.access);
       return context.reply.ok();
     case StateOperation::kChangeUsers:

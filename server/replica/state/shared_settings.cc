@@ -17,18 +17,13 @@ void SharedSettings::record_change(data::UndoLog& undo, data::AccessMeter& meter
       sizeof values);
 }
 
-std::string SharedSettings::exact_text(std::string_view name) const {
-  // The text for CONFIG GET leaves out "n" after "A".
-  return text(name) + (name == kNotifyEvents && events.has(EventClass::kNew) ? "n" : "");
-}
-
 // One line for each setting that does not have its default: name, space, value.
 std::string SharedSettings::encode() const {
   const SharedSettingValues defaults;
   std::string lines;
   for (const std::string_view name : names()) {
     const std::string value = exact_text(name);
-    if (value == defaults.text(name)) continue;
+    if (value == defaults.exact_text(name)) continue;
     lines.append(name).append(" ").append(value).append("\n");
   }
   return lines;

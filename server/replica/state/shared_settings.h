@@ -26,9 +26,6 @@ class SharedSettings final : public storage::SnapshotPart, public SharedSettingV
   // Call this before a change. A rollback restores the values, and lets `meter` follow them.
   void record_change(data::UndoLog& undo, data::AccessMeter& meter);
 
-  // The value in a form from which set() restores it. `name` must be one of names().
-  std::string exact_text(std::string_view name) const;
-
   // The error says what is wrong with the bytes.
   static Result<SharedSettings> decode(std::string_view bytes);
   // Equal on two replicas if their settings are equal. Zero if all settings have their defaults.

@@ -114,6 +114,7 @@ class Prometheus(ClusterTestCase):
 
     def check_each_query_of_the_dashboard_has_a_result(self):
         panels = json.loads(read(os.path.join(ROOT, "packaging", "grafana", "raftkv.json")))["panels"]
+        panels = [inner for panel in panels for inner in panel.get("panels", [panel])]
         job = until(lambda: self.ask("label/job/values"), 60, "a node is scraped")[0]
 
         def has_result(query):

@@ -345,7 +345,8 @@ class ChangedFiles(WithFiles):
         for name in "redis-files", "exempt-users":
             text = re.sub(r"(?<=-time )-?\d+|[0-9a-f]{40}", "*", (self.home / f"raftkv-data/.{name}").read_text()).replace(" \n", "\n")
             frozen = (FIXTURES / f"version-4/{name}.txt").read_text().splitlines()
-            self.assertEqual(text.splitlines(), frozen + ["short-backlens 0", "overlapped 0"] * (name == "redis-files"), "older releases skip the added lines")
+            added = ["short-backlens 0", "overlapped 0", 'evict-only ""', 'no-evict ""'] * (name == "redis-files")
+            self.assertEqual(text.splitlines(), frozen + added, "older releases skip the added lines")
 
     def test_the_name_of_an_instance_is_frozen(self):
         """A release that chose another name would miss the node's data."""

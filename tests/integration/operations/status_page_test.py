@@ -8,6 +8,8 @@ To renew the pictures in docs/pictures, the README's included, run this on an id
 import json
 import math
 import os
+import random
+import re
 import signal
 import subprocess
 import sys
@@ -215,6 +217,32 @@ class PageTestCase(ClusterTestCase):
             time.sleep(0.02)
         print(said, file=sys.stderr)
         self.assertEqual(self.browser.find_element(By.ID, "band").get_attribute("data-severity"), severity)
+
+
+class Cache(PageTestCase):
+    FLAGS = ("--maxmemory=32mb", "--sentinel_name=pages")
+
+    def test_only_a_cache_has_the_charts_of_a_cache(self):
+        node, value = self.cluster.wait_leader(), "x" * 20_000
+        client = self.enterContext(node.connect())
+        pages = random.Random(1)
+        client.pipeline([("RPUSH", "jobs", value)] * 400 + [("GET", "page:0")])
+        self.await_sentence("good", "All is well", since=self.open(self.cluster.followers()[0]))
+        self.assertEqual(len(self.texts(".chart h2")), 4)
+
+        def serve_pages():
+            keys = [f"page:{int(5000 * pages.random() ** 3)}" for _ in range(50)]
+            cached = client.pipeline([("GET", key) for key in keys])
+            client.pipeline([("SET", key, value) for key, hit in zip(keys, cached) if not hit])
+            return dict(zip(self.texts(".chart h2"), self.texts(".chart output")))
+
+        self.assertEqual(client.call("CONFIG", "SET", "maxmemory-policy", "allkeys-lru", "maxmemory-evict-only", "0/page:*"), "OK")
+        until(lambda: re.fullmatch(r"[1-9]\d* s", serve_pages().get("Idle time of evicted keys", "")), 60, "keys are evicted", pause=0.1)
+        shown = serve_pages()
+        self.assertRegex(shown["Hit ratio"], r"^[1-8]\d %")
+        self.assertRegex(shown["Evictions per second"], r"^[1-9]")
+        self.assertRegex(shown["Protected share of maxmemory"], r"^2\d %")
+        self.picture("cache")
 
 
 class Page(PageTestCase):

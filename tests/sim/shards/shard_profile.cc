@@ -65,12 +65,14 @@ ShardProfile ShardProfile::of_seed(uint64_t seed) {
   profile.late = faults.sometimes(0.3);
   profile.delay_us_max = random.between(100, random.chance(0.3) ? 200'000 : 10'000);
   profile.partitions = faults.sometimes(0.2);
+  if (random.chance(0.3)) profile.set_maxmemory(random.between(60'000, 120'000));
   return profile;
 }
 
 ShardProfile ShardProfile::with_changes(uint64_t seed) {
   ShardProfile profile = of_seed(seed);
   profile.change_streams = true;
+  profile.set_maxmemory(0);
   for (Profile& shard : profile.shards) shard.node.digest_stride = kDigestStrideWithChanges;
   if (profile.movers.size() > 2) profile.movers.back().knows_rules = false;
   return profile;

@@ -7,6 +7,7 @@
 #include <functional>
 
 #include "server/replica/shard/shared_state.h"
+#include "tests/sim/cached.h"
 #include "tests/sim/shards/operator.h"
 #include "tests/sim/shards/shard_workloads.h"
 #include "tests/sim/sim_totals.h"
@@ -101,6 +102,10 @@ void ShardWorld::add_programs() {
   for (int i = 0; profile_.queue && i < 2; ++i)
     add(workloads_of(sharded<Consumer>(queue_)), thinking(50'000));
   if (profile_.libraries) add(workloads_of(std::make_unique<SharedChanges>()), thinking(400'000));
+  for (int i = 0; profile_.shards.front().node.options.maxmemory != 0 && i < 3; ++i) {
+    add(workloads_of(std::make_unique<Cached>(clients_.size(), Cached::Policies::kNone)),
+        thinking(30'000));
+  }
   if (profile_.change_streams) {
     change_streams_.emplace(world_.random(), ChangeStreams::Setting::kShards, /*maxmemory=*/0,
                             sharded_.totals, add);

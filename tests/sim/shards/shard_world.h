@@ -32,6 +32,11 @@ struct ShardProfile {
   uint64_t delay_us_max = 500;
   double partitions = 0;  // between shards
 
+  // With a limit, clients also write keys that may be evicted.
+  void set_maxmemory(uint64_t bytes) {
+    for (Profile& shard : shards) shard.node.options.maxmemory = bytes;
+  }
+
   static ShardProfile of_seed(uint64_t seed);
   // The same world with change streams.
   static ShardProfile with_changes(uint64_t seed);

@@ -101,6 +101,7 @@ TEST(ClusterSim, NothingIsLostAndNothingIsStaleUnderFaults) {
   if (seeds / kStride < 500) return;
   EXPECT_GT(sum.unknown, 10u);
   EXPECT_GT(sum.leaders, 100u);
+  EXPECT_GT(sum.evictions_under_lists, 100u);
   EXPECT_GT(sum.judged, 10'000u);
   EXPECT_LT(sum.undecided, sum.judged / 1000);
   EXPECT_GT(sum.once_retries, 100u);

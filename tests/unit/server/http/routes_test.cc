@@ -76,7 +76,7 @@ TEST_F(RoutesTest, TheStatusHasWhatThePageShows) {
   EXPECT_EQ(status["members"][0]["page"], "http://127.0.0.1:8001/");
   EXPECT_EQ(status["members"][1]["page"], "") << "it has said nothing yet";
   ASSERT_EQ(status["samples"].size(), 3);
-  EXPECT_EQ(status["samples"][0].size(), 8);
+  EXPECT_EQ(status["samples"][0].size(), 13);
   EXPECT_EQ(status["events"][0]["severity"], "warning");
   const uint64_t last = status["samples"][2][0];
   EXPECT_EQ(Json::parse(get("/api/status", "since=" + std::to_string(last)).body)["samples"],

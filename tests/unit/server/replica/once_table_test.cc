@@ -10,7 +10,7 @@
 namespace raftkv::server {
 namespace {
 
-using Verdict = OnceTable::Verdict;
+using OnceVerdict = OnceTable::Verdict;
 
 constexpr uint64_t kSecondUs = 1'000'000;
 
@@ -28,11 +28,11 @@ class Once : public testing::Test {
   // Sends a command. Returns true if it was executed, and not answered from the table.
   bool execute(uint64_t id, uint64_t sequence, const std::string& reply = ":1\r\n",
                uint64_t lowest = 0) {
-    if (table.arrived(id, sequence, lowest, now).verdict != Verdict::kFresh) return false;
+    if (table.arrived(id, sequence, lowest, now).verdict != OnceVerdict::kFresh) return false;
     table.executed(id, sequence, reply);
     return true;
   }
-  Verdict ask(uint64_t id, uint64_t sequence) {
+  OnceVerdict ask(uint64_t id, uint64_t sequence) {
     return table.arrived(id, sequence, 0, now).verdict;
   }
 };
@@ -42,7 +42,7 @@ TEST_F(Once, ACommandIsExecutedOnceAndItsRetryGetsTheFirstReply) {
   EXPECT_TRUE(execute(id, 1, ":7\r\n"));
   EXPECT_FALSE(execute(id, 1, ":8\r\n"));
   const OnceTable::Answer again = table.arrived(id, 1, 0, now);
-  EXPECT_EQ(again.verdict, Verdict::kKept);
+  EXPECT_EQ(again.verdict, OnceVerdict::kKept);
   EXPECT_EQ(again.reply, ":7\r\n");
 }
 
@@ -78,36 +78,36 @@ TEST_F(Once, ACommandThatOvertookAnotherDoesNotMakeItADuplicate) {
 TEST_F(Once, TheLastRepliesAreKeptByNumberAndOfOthersItIsKnownThatTheyWereExecuted) {
   const uint64_t id = open();
   for (uint64_t sequence = 1; sequence <= 5; ++sequence) EXPECT_TRUE(execute(id, sequence));
-  EXPECT_EQ(ask(id, 1), Verdict::kReplyGone);
-  EXPECT_EQ(ask(id, 2), Verdict::kReplyGone);
-  EXPECT_EQ(ask(id, 3), Verdict::kKept);
-  EXPECT_EQ(ask(id, 5), Verdict::kKept);
-  EXPECT_EQ(ask(id, 6), Verdict::kFresh);
+  EXPECT_EQ(ask(id, 1), OnceVerdict::kReplyGone);
+  EXPECT_EQ(ask(id, 2), OnceVerdict::kReplyGone);
+  EXPECT_EQ(ask(id, 3), OnceVerdict::kKept);
+  EXPECT_EQ(ask(id, 5), OnceVerdict::kKept);
+  EXPECT_EQ(ask(id, 6), OnceVerdict::kFresh);
 }
 
 TEST_F(Once, TheLastExecutedAreKeptNotTheHighest) {
   const uint64_t id = open();
   for (const uint64_t sequence : {10, 11, 12, 1}) EXPECT_TRUE(execute(id, sequence));
-  EXPECT_EQ(ask(id, 1), Verdict::kKept);
-  EXPECT_EQ(ask(id, 10), Verdict::kReplyGone);
+  EXPECT_EQ(ask(id, 1), OnceVerdict::kKept);
+  EXPECT_EQ(ask(id, 10), OnceVerdict::kReplyGone);
 }
 
 TEST_F(Once, TheLastRepliesAreKeptByBytes) {
   const uint64_t id = open();
   EXPECT_TRUE(execute(id, 1, std::string(60, 'a')));
   EXPECT_TRUE(execute(id, 2, std::string(40, 'b')));
-  EXPECT_EQ(ask(id, 1), Verdict::kKept);
+  EXPECT_EQ(ask(id, 1), OnceVerdict::kKept);
   EXPECT_TRUE(execute(id, 3, "c"));
-  EXPECT_EQ(ask(id, 1), Verdict::kReplyGone);
-  EXPECT_EQ(ask(id, 2), Verdict::kKept);
+  EXPECT_EQ(ask(id, 1), OnceVerdict::kReplyGone);
+  EXPECT_EQ(ask(id, 2), OnceVerdict::kKept);
 }
 
 TEST_F(Once, AReplyThatIsLargerThanTheLimitIsNotKeptAndEvictsNoOther) {
   const uint64_t id = open();
   EXPECT_TRUE(execute(id, 1));
   EXPECT_TRUE(execute(id, 2, std::string(101, 'x')));
-  EXPECT_EQ(ask(id, 1), Verdict::kKept);
-  EXPECT_EQ(ask(id, 2), Verdict::kReplyGone);
+  EXPECT_EQ(ask(id, 1), OnceVerdict::kKept);
+  EXPECT_EQ(ask(id, 2), OnceVerdict::kReplyGone);
 }
 
 TEST_F(Once, WhatTheClientNeedsNoMoreIsForgotten) {
@@ -116,21 +116,21 @@ TEST_F(Once, WhatTheClientNeedsNoMoreIsForgotten) {
   EXPECT_TRUE(execute(id, 3));
   const size_t before = table.bytes();
   EXPECT_TRUE(execute(id, 4, ":4\r\n", 4));
-  EXPECT_EQ(ask(id, 1), Verdict::kAcked);
-  EXPECT_EQ(ask(id, 2), Verdict::kAcked);
-  EXPECT_EQ(ask(id, 3), Verdict::kAcked);
+  EXPECT_EQ(ask(id, 1), OnceVerdict::kAcked);
+  EXPECT_EQ(ask(id, 2), OnceVerdict::kAcked);
+  EXPECT_EQ(ask(id, 3), OnceVerdict::kAcked);
   EXPECT_EQ(table.arrived(id, 3, 0, now).acked, 4u);
-  EXPECT_EQ(ask(id, 4), Verdict::kKept);
+  EXPECT_EQ(ask(id, 4), OnceVerdict::kKept);
   EXPECT_LT(table.bytes(), before);
   // An older ACK that arrives late changes nothing.
-  EXPECT_EQ(table.arrived(id, 2, 1, now).verdict, Verdict::kAcked);
+  EXPECT_EQ(table.arrived(id, 2, 1, now).verdict, OnceVerdict::kAcked);
 }
 
 TEST_F(Once, AckWithinAGapLeavesItsUpperPart) {
   const uint64_t id = open();
   EXPECT_TRUE(execute(id, 10));
   EXPECT_TRUE(execute(id, 8, ":8\r\n", 5));
-  EXPECT_EQ(ask(id, 4), Verdict::kAcked);
+  EXPECT_EQ(ask(id, 4), OnceVerdict::kAcked);
   EXPECT_TRUE(execute(id, 5));
   EXPECT_FALSE(execute(id, 10));
 }
@@ -139,12 +139,12 @@ TEST_F(Once, GapsAreLimitedAndARefusedCommandIsNotExecuted) {
   const uint64_t id = open();
   uint64_t sequence = 0;
   for (size_t i = 0; i < OnceTable::kGapsMax; ++i) EXPECT_TRUE(execute(id, sequence += 4));
-  EXPECT_EQ(ask(id, sequence + 2), Verdict::kTooManyGaps);
-  EXPECT_EQ(ask(id, 2), Verdict::kTooManyGaps);  // would split a gap
-  EXPECT_TRUE(execute(id, sequence + 1));        // leaves no new gap
-  EXPECT_TRUE(execute(id, 1));                   // makes a gap smaller
+  EXPECT_EQ(ask(id, sequence + 2), OnceVerdict::kTooManyGaps);
+  EXPECT_EQ(ask(id, 2), OnceVerdict::kTooManyGaps);  // would split a gap
+  EXPECT_TRUE(execute(id, sequence + 1));            // leaves no new gap
+  EXPECT_TRUE(execute(id, 1));                       // makes a gap smaller
   EXPECT_TRUE(execute(id, 3));
-  EXPECT_EQ(ask(id, sequence + 3), Verdict::kTooManyGaps);
+  EXPECT_EQ(ask(id, sequence + 3), OnceVerdict::kTooManyGaps);
   EXPECT_TRUE(execute(id, 2));  // closes a gap
   EXPECT_TRUE(execute(id, sequence + 3));
   // ACK removes gaps, so there is room again.
@@ -156,10 +156,10 @@ TEST_F(Once, ASessionExpiresByTheTimeSinceItsLastUse) {
   now += 10 * kSecondUs - 1;
   EXPECT_TRUE(execute(id, 1));
   now += 10 * kSecondUs - 1;
-  EXPECT_EQ(ask(id, 1), Verdict::kKept);
+  EXPECT_EQ(ask(id, 1), OnceVerdict::kKept);
   now += 10 * kSecondUs;
-  EXPECT_EQ(ask(id, 1), Verdict::kNoSession);
-  EXPECT_EQ(ask(id, 2), Verdict::kNoSession);
+  EXPECT_EQ(ask(id, 1), OnceVerdict::kNoSession);
+  EXPECT_EQ(ask(id, 2), OnceVerdict::kNoSession);
   EXPECT_FALSE(table.close(id, now));
   EXPECT_TRUE(table.list(0, 10, now).empty());
   EXPECT_EQ(table.count(), 1u);  // until an entry removes it
@@ -196,12 +196,12 @@ TEST_F(Once, SessionsAreLimitedAndAnExpiredOneMakesRoom) {
 }
 
 TEST_F(Once, UnknownSessionsAreNeverMade) {
-  EXPECT_EQ(ask(12345, 1), Verdict::kNoSession);
+  EXPECT_EQ(ask(12345, 1), OnceVerdict::kNoSession);
   EXPECT_EQ(table.count(), 0u);
   const uint64_t id = open();
   EXPECT_TRUE(table.close(id, now));
   EXPECT_FALSE(table.close(id, now));
-  EXPECT_EQ(ask(id, 1), Verdict::kNoSession);
+  EXPECT_EQ(ask(id, 1), OnceVerdict::kNoSession);
   EXPECT_EQ(table.bytes(), 0u);
 }
 
@@ -213,8 +213,8 @@ TEST_F(Once, LimitsAreThoseOfTheOpening) {
     EXPECT_TRUE(execute(id, 1));
     EXPECT_TRUE(execute(id, 2));
   }
-  EXPECT_EQ(ask(one, 1), Verdict::kKept);
-  EXPECT_EQ(ask(two, 1), Verdict::kReplyGone);
+  EXPECT_EQ(ask(one, 1), OnceVerdict::kKept);
+  EXPECT_EQ(ask(two, 1), OnceVerdict::kReplyGone);
 }
 
 TEST_F(Once, ListReportsSessionsFromANumberOn) {
@@ -257,22 +257,22 @@ TEST_F(OnceUnderMemoryLimit, TheSessionsThatExpireFirstLoseTheRepliesThatWereExe
   EXPECT_LE(table.bytes(), 100'000u);
   EXPECT_EQ(kept(busy), 60u);
   EXPECT_LT(kept(idle), 40u);
-  EXPECT_EQ(ask(idle, 1), Verdict::kReplyGone);
-  EXPECT_EQ(ask(idle, 40), Verdict::kKept);
+  EXPECT_EQ(ask(idle, 1), OnceVerdict::kReplyGone);
+  EXPECT_EQ(ask(idle, 40), OnceVerdict::kKept);
   // When the other session has no replies left, this one loses its own oldest ones.
   for (uint64_t sequence = 61; sequence <= 200; ++sequence) execute(busy, sequence, reply_of(1000));
   EXPECT_LE(table.bytes(), 100'000u);
   EXPECT_EQ(kept(idle), 0u);
-  EXPECT_EQ(ask(busy, 61), Verdict::kReplyGone);
-  EXPECT_EQ(ask(busy, 200), Verdict::kKept);
+  EXPECT_EQ(ask(busy, 61), OnceVerdict::kReplyGone);
+  EXPECT_EQ(ask(busy, 200), OnceVerdict::kKept);
 }
 
 TEST_F(OnceUnderMemoryLimit, AReplyThatCouldNeverFitPushesNoOtherOut) {
   const uint64_t id = open();
   EXPECT_TRUE(execute(id, 1));
   EXPECT_TRUE(execute(id, 2, reply_of(100'000)));
-  EXPECT_EQ(ask(id, 1), Verdict::kKept);
-  EXPECT_EQ(ask(id, 2), Verdict::kReplyGone);
+  EXPECT_EQ(ask(id, 1), OnceVerdict::kKept);
+  EXPECT_EQ(ask(id, 2), OnceVerdict::kReplyGone);
 }
 
 TEST_F(OnceUnderMemoryLimit, NoSessionIsOpenedWhereNoReplyIsLeftToMakeRoom) {
@@ -300,7 +300,7 @@ TEST_F(OnceUnderMemoryLimit, NumbersAreLeftOutOnlyAsLongAsThatCanBeRemembered) {
   while (execute(id, sequence += 2)) {
   }
   EXPECT_LT(sequence, 2 * OnceTable::kGapsMax);
-  EXPECT_EQ(ask(id, sequence), Verdict::kTooManyGaps);
+  EXPECT_EQ(ask(id, sequence), OnceVerdict::kTooManyGaps);
   EXPECT_LE(table.bytes(), 20'000u);
   EXPECT_TRUE(execute(id, 1)) << "which leaves none";
 }
@@ -324,10 +324,10 @@ TEST_F(OnceUnderMemoryLimit, ALoweredLimitIsReachedStepByStepAndNewRepliesAreKep
   open();
   EXPECT_GT(table.bytes(), before / 2) << "all replicas would wait for more at once";
   EXPECT_TRUE(execute(id, 10'001));
-  EXPECT_EQ(ask(id, 10'001), Verdict::kKept);
+  EXPECT_EQ(ask(id, 10'001), OnceVerdict::kKept);
   for (int entry = 0; entry < 20; ++entry) table.expire(now, 1);
   EXPECT_LE(table.bytes(), 10'000u);
-  EXPECT_EQ(ask(id, 10'001), Verdict::kKept);
+  EXPECT_EQ(ask(id, 10'001), OnceVerdict::kKept);
 }
 
 // --- encoding ----------------------------------------------------------------------------------
@@ -347,11 +347,11 @@ TEST_F(Once, SurvivesItsEncoding) {
   // The copy also behaves in the same way from now on: numbers, replies, what it drops next, and
   // expiry.
   const OnceTable::Answer kept = copy->arrived(id, 5, 0, now);
-  EXPECT_EQ(kept.verdict, Verdict::kKept);
+  EXPECT_EQ(kept.verdict, OnceVerdict::kKept);
   EXPECT_EQ(kept.reply, ":5\r\n");
   EXPECT_EQ(kept.protocol, resp::Protocol::kResp3);
   for (OnceTable* each : {&table, &*copy}) {
-    EXPECT_EQ(each->arrived(id, 7, 0, now).verdict, Verdict::kFresh);
+    EXPECT_EQ(each->arrived(id, 7, 0, now).verdict, OnceVerdict::kFresh);
     each->executed(id, 7, ":7\r\n");
     each->expire(now + 10 * kSecondUs, 1);
     EXPECT_TRUE(each->open(opening, now));
@@ -389,7 +389,7 @@ TEST_F(Once, ASnapshotScanIsTheTableOfTheMomentAtWhichItBegan) {
       if (below(50) == 0) table.close(id, now);
       const uint64_t sequence = 1 + below(60);
       const uint64_t lowest = below(10) == 0 ? 1 + below(sequence) : 0;
-      if (table.arrived(id, sequence, lowest, now).verdict == Verdict::kFresh) {
+      if (table.arrived(id, sequence, lowest, now).verdict == OnceVerdict::kFresh) {
         table.executed(id, sequence, std::string(below(60), 'x'));
       }
     };
@@ -453,7 +453,7 @@ TEST_F(Once, NoDamageOfOneByteIsTakenForATableThatCanNotContinue) {
       if (!read) continue;
       EXPECT_EQ(OnceTable::decode(read->encode())->encode(), read->encode());
       for (uint64_t sequence = 1; sequence < 12; ++sequence) {
-        if (read->arrived(id, sequence, 0, now).verdict == Verdict::kFresh) {
+        if (read->arrived(id, sequence, 0, now).verdict == OnceVerdict::kFresh) {
           read->executed(id, sequence, ":1\r\n");
         }
       }
@@ -481,17 +481,17 @@ struct Model {
   std::vector<std::pair<uint64_t, std::string>> kept;  // in the order of execution
   uint64_t acked = 1;
 
-  Verdict arrived(uint64_t sequence, uint64_t lowest, std::string* reply) {
+  OnceVerdict arrived(uint64_t sequence, uint64_t lowest, std::string* reply) {
     acked = std::max(acked, lowest);
     std::erase_if(kept, [this](const auto& one) { return one.first < acked; });
-    if (sequence < acked) return Verdict::kAcked;
-    if (!executed.contains(sequence)) return Verdict::kFresh;
+    if (sequence < acked) return OnceVerdict::kAcked;
+    if (!executed.contains(sequence)) return OnceVerdict::kFresh;
     for (const auto& [number, text] : kept) {
       if (number != sequence) continue;
       *reply = text;
-      return Verdict::kKept;
+      return OnceVerdict::kKept;
     }
-    return Verdict::kReplyGone;
+    return OnceVerdict::kReplyGone;
   }
   void done(uint64_t sequence, const std::string& reply, const SessionOpenRecord& limits) {
     executed.insert(sequence);
@@ -523,11 +523,11 @@ TEST_F(Once, DoesAsASimpleModelDoes) {
       const uint64_t sequence = std::max<uint64_t>(front - back, 1);
       const uint64_t lowest = below(20) == 0 ? sequence - std::min(sequence - 1, below(10)) : 0;
       std::string reply;
-      const Verdict expected = model.arrived(sequence, lowest, &reply);
+      const OnceVerdict expected = model.arrived(sequence, lowest, &reply);
       const OnceTable::Answer answer = table.arrived(id, sequence, lowest, now);
       ASSERT_EQ(answer.verdict, expected) << seed << " " << step << " " << sequence;
       ASSERT_EQ(answer.reply, reply);
-      if (expected == Verdict::kFresh) {
+      if (expected == OnceVerdict::kFresh) {
         const std::string fresh(below(40) == 0 ? 101 : below(50), 'x');
         table.executed(id, sequence, fresh);
         model.done(sequence, fresh, opening);

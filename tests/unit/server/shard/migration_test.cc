@@ -832,6 +832,25 @@ TEST_F(MovingCache, TheImportLimitHoldsIfTheTargetHasNoKeyToEvict) {
   expect_limit_of_90_percent();
 }
 
+TEST_F(MovingCache, ProtectedKeysAreNoRoomForAnImport) {
+  ASSERT_EQ(ask(s, "CONFIG SET maxmemory-policy allkeys-lru maxmemory-no-evict 0/{a}?*"), kOk);
+  fill(t, "a", 0, 37);
+  ASSERT_EQ(ask(t, "SET {a} evictable"), kOk);
+  run_ms(1000);
+  Move moving(*this, s, t);
+  EXPECT_THAT(moving.apply(write("b", 0)), StartsWith("-OOM the imported slots would use more"));
+}
+
+TEST_F(MovingCache, MovedKeysStayProtected) {
+  ASSERT_EQ(ask(s, "CONFIG SET maxmemory-policy allkeys-lru maxmemory-no-evict 0/{b}*"), kOk);
+  fill(s, "b", 0, 10);
+  Move moving(*this, s, t);
+  moving.copy();
+  moving.finish();
+  fill(t, "a", 0, 80);
+  EXPECT_EQ(count(t, "b"), 10u);
+}
+
 TEST_F(MovingCache, AFullTargetEvictsOnlyItsOwnKeys) {
   evict_by_lru();
   fill(s, "b", 0, 10);
