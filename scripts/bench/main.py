@@ -13,6 +13,7 @@ from tests.harness.cluster import BUILD_DIR
 
 COMMANDS = {
     "table": table.run,
+    "own_core": table.own_core,
     "steady": steady.run,
     "cost": cost.run,
     "instructions": instructions.run,

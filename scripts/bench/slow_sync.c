@@ -1,4 +1,5 @@
-// For LD_PRELOAD: adds DELAY_US, a macro, to each fsync and fdatasync, as a network disk would.
+// For LD_PRELOAD: adds DELAY_US, a macro, to each fsync and fdatasync, as a network disk would. With the macro
+// EMULATED, the delay replaces the sync, so that processes behave as if each had its own disk.
 #define _GNU_SOURCE
 #include <errno.h>
 #include <sys/prctl.h>
@@ -15,12 +16,16 @@ static void delay(void) {
   prctl(PR_SET_TIMERSLACK, slack_ns);
 }
 
+#ifndef EMULATED
+#define EMULATED 0
+#endif
+
 int fsync(int fd) {
   delay();
-  return syscall(SYS_fsync, fd);
+  return EMULATED ? 0 : syscall(SYS_fsync, fd);
 }
 
 int fdatasync(int fd) {
   delay();
-  return syscall(SYS_fdatasync, fd);
+  return EMULATED ? 0 : syscall(SYS_fdatasync, fd);
 }

@@ -2,13 +2,14 @@
 
 import contextlib
 import json as json_format
+import os
 import statistics
 from pathlib import Path
 
 from scripts.bench.chart import draw
 from scripts.bench.load import GET, KEYS, SET, Load, Target, chosen, column, generating, generator_of, in_turns, ratios, result_of
 from scripts.bench.report import machine, print_header, print_row, progress, spread
-from scripts.bench.servers import Peer, RaftKV, fill_strings, info, slow_sync_environment, temporary_folder
+from scripts.bench.servers import Peer, RaftKV, fill_strings, info, preload_environment, slow_sync_environment, temporary_folder
 from tests.harness.cluster import SERVER, until
 
 RATE_LIMITER = "local count = redis.call('INCR', KEYS[1]) if count == 1 then redis.call('EXPIRE', KEYS[1], 600) end return count"
@@ -128,6 +129,30 @@ def run(
     if json:
         Path(json).write_text(json_format.dumps(results, indent=1) + "\n")
     show(results, chart)
+
+
+def own_core(flags, loads="^SET c(1|10|50)$|^GET c(1|50)$", delay_ms=0.2, rounds=5, seconds=1.0, keys=100_000, peer=None):
+    """Approximates a machine for each node: the leader and Valkey get their own core.
+
+    One follower shares another core with the load generator, and the third node is stopped. A sleep of --delay_ms
+    replaces each sync, as if each server had its own disk. The network has no latency."""
+    cores, selected = sorted(os.sched_getaffinity(0)), chosen(LOADS, loads)
+    if len(cores) < 2 or any(load.server_flags for load in selected.values()):
+        raise SystemExit("own_core needs two cores, and takes server flags only after '--'")
+    os.sched_setaffinity(0, cores[1:2])
+    with contextlib.ExitStack() as stack:
+        folder = stack.enter_context(temporary_folder())
+        environment = preload_environment(folder, "slow_sync", DELAY_US=round(delay_ms * 1000), EMULATED=1)
+        cluster = stack.enter_context(RaftKV(3, flags, environment=environment))
+        cluster.followers()[0].kill()
+        servers = {"raftkv": cluster, "peer": stack.enter_context(Peer(peer, environment=environment))}
+        for server in servers.values():
+            fill_strings(server, keys)
+            for thread in os.listdir(f"/proc/{server.pids()[0]}/task"):
+                os.sched_setaffinity(int(thread), cores[:1])
+        targets = {key: Target(server, keys, generator_of(servers["peer"])) for key, server in servers.items()}
+        rows = {name: in_turns(name, load, targets, rounds, seconds) for name, load in selected.items()}
+    print_comparison("own core and disk", selected, rows, servers["peer"].name)
 
 
 def read_saved(path, required_key):
