@@ -170,12 +170,13 @@ ConfigResult<> plan_redis_start(Config& config, const RedisSurroundings& surroun
   const Directory directory = found != surroundings.directories.end() ? found->second : Directory();
   // An existing directory keeps its mode and its ports.
   config.redis.adopts_data = !directory.is_native() && !names_directory_or_cluster(config);
-  if (!config.redis.adopts_data && !(directory.owner ? redis.used : redis.implies_replacement))
-    return {};
+  const bool has_redis_ports =
+      config.redis.adopts_data || (directory.owner ? redis.used : redis.implies_replacement);
+  if (has_redis_ports || directory.owner) plan_redis_files(config, directory, surroundings);
+  if (!has_redis_ports) return {};
+
   config.redis.is_confined =
       redis.bind.empty() && (directory.owner ? directory.is_confined : implies_loopback(given));
-
-  plan_redis_files(config, directory, surroundings);
   const bool by_default = !directory.is_native() && !given.has("standalone_listen");
   plan_redis_listeners(config, redis_bind_hosts(config, surroundings),
                        by_default || !redis.bind.empty());

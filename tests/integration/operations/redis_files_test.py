@@ -225,6 +225,15 @@ class Dumps(WithFiles):
         self.assertNotEqual((self.home / "dump.rdb").read_bytes(), foreign)
         self.assertEqual((self.home / "dump.rdb.original").read_bytes(), foreign)
 
+    def test_the_files_stay_current_after_the_data_directory_is_named(self):
+        with self.running(*AOF):
+            self.assertEqual(call("SET", "x", "old"), "OK")
+        with self.running("--data_dir=raftkv-data", awaited="is the leader"):
+            self.assertEqual(call("SET", "x", "new", port=7001), "OK")
+        self.assertIn("stop it cleanly", (self.home / "appendonlydir/appendonly.aof.manifest").read_text())
+        with self.redis() as redis:
+            self.assertEqual(redis.call("GET", "x"), b"new")
+
     def test_after_growing_the_dump_is_current_or_absent(self):
         dump = self.leave_redis_data()
         shared = [*ONE_LEADER, self.secret_flag()]

@@ -92,6 +92,7 @@ TEST(RedisStart, AnExistingDirectoryKeepsItsModeAndItsPorts) {
             "own 0.0.0.0:6379 127.0.0.1:7001");
   const auto native = with("raftkv-data", kNative);
   const auto adopted = with("raftkv-data", kAdopted);
+  EXPECT_EQ(plan("--data_dir=raftkv-data", adopted), "raftkv-data saves 127.0.0.1:7001");
   check({
       {"", native, kLikeRaftKv},
       {"--protected-mode no", native, kLikeRaftKv},
@@ -168,7 +169,7 @@ TEST(RedisStart, InTheImageANewNodeUsesTheWorkingDirectory) {
       {kCluster, in_volume({}), "/data/raftkv 127.0.0.1:7001"},
   });
   EXPECT_EQ(plan(kCluster, in_volume(with("/volume/raftkv", kAdopted))),
-            "/volume/raftkv 127.0.0.1:7001");
+            "/volume/raftkv saves 127.0.0.1:7001");
   ::unsetenv("RAFTKV_IMAGE_FLAGS");
 }
 
