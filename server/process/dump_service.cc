@@ -310,8 +310,8 @@ void DumpService::write_files() {
     }
     if (!dump) return {};
     // A Redis that has outlived this node's start may have newer data, which the next start
-    // imports.
-    if (may_yield && files_.dump_is_unknown()) {
+    // imports. That start would refuse an empty dump instead.
+    if (may_yield && files_.dump_is_unknown() && !read_rdb_origin(paths.dump).is_empty) {
       LOG(WARNING) << "leaving " << paths.dump << " unchanged, because another program has written "
                    << "it, and this node has never had a write";
       return {};

@@ -228,10 +228,12 @@ RdbOrigin read_rdb_origin(const std::string& path) {
   storage::RdbReader reader(source);
   RdbOrigin origin;
   bool is_valkey_9_0 = false;  // has the same RDB version as 9.1
-  while (reader.next() == storage::RdbReader::Item::kAux) {
+  auto item = reader.next();
+  for (; item == storage::RdbReader::Item::kAux; item = reader.next()) {
     origin.is_stock |= reader.name().starts_with("aof-");
     is_valkey_9_0 |= reader.name() == "valkey-ver" && reader.value().starts_with("9.0.");
   }
+  origin.is_empty = item == storage::RdbReader::Item::kEnd;
   const unsigned version = reader.version();
   origin.server = {.version = version,
                    .has_short_backlens = origin.is_stock && !is_valkey_9_0 &&

@@ -83,6 +83,7 @@ struct RedisFileRecord {
 struct RdbOrigin {
   storage::RdbTarget server{};
   bool is_stock = false;  // false if RaftKV has written the file
+  bool is_empty = false;  // it has neither keys nor functions
 };
 RdbOrigin read_rdb_origin(const std::string& path);
 

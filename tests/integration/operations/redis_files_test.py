@@ -179,6 +179,12 @@ class Dumps(WithFiles):
         self.start()
         self.assertEqual(sorted(call("KEYS", "*")), [b"early", b"late"])
 
+    def test_a_rolling_update_of_an_empty_redis_does_not_block_the_restart(self):
+        with self.running(), self.redis("--save", "3600 1"):
+            pass
+        self.assertTrue((self.home / "dump.rdb.original").exists())
+        self.start()
+
     def test_a_redis_that_outlives_a_rolling_update_does_not_replace_saved_writes(self):
         last_dump = self.roll_out("SET own 1")
         with self.running():
