@@ -198,7 +198,9 @@ std::optional<Result<>> DumpService::outcome(uint64_t request) const {
 SnapshotStatus DumpService::status() const {
   SnapshotStatus status = status_;
   status.in_progress = save_.has_value();
-  status.requested = is_due_ || has_requests();
+  // After CONFIG SET appendonly yes, a save becomes due only once the upkeep has finished.
+  const bool prepares_aof = is_append_only() && !save_ && (busy_ || wanted_upkeep() != upkeep_);
+  status.requested = is_due_ || has_requests() || prepares_aof;
   status.keys_done = replica_.snapshot_status().keys_done;
   status.keys_total = replica_.snapshot_status().keys_total;
   return status;

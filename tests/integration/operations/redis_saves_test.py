@@ -263,6 +263,13 @@ class BackupJobs(Saving):
         self.mount("-t", "tmpfs", "tmpfs", at=self.home / "appendonlydir")
         self.check_copies_of_the_append_only_directory()
 
+    def test_enabling_appendonly_starts_a_rewrite_at_once(self):
+        self.start("--save", "")
+        with Connection((HOST, 6379), SECONDS) as client:
+            replies = client.pipeline([("SET", "enabled", 1), ("CONFIG", "SET", "appendonly", "yes"), ("INFO", "persistence")])
+        self.assertIn(b"aof_rewrite_in_progress:1", replies[-1])
+        self.assertIn(b"enabled", self.last_dump())
+
     def test_an_import_replaces_the_last_dump(self):
         with self.running(*self.NO_SAVE_POINTS):
             self.assertEqual([call("SET", "restored", 1), call("SAVE"), call("RENAME", "restored", "discarded")], ["OK"] * 3)
