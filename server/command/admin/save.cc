@@ -21,9 +21,11 @@ void bgsave(LocalContext& context) {
   if (dump != nullptr ? dump->has_requests() : status.in_progress || status.requested) {
     return context.reply.error("ERR Background save already in progress");
   }
-  if (!persistence.request_snapshot())
+  if (dump != nullptr) {
+    dump->request();  // takes the snapshot only if the disk budget allows it
+  } else if (!persistence.request_snapshot()) {
     return context.reply.error("ERR this node has nothing to save yet");
-  if (dump != nullptr) dump->request();
+  }
   context.reply.simple("Background saving started");
 }
 

@@ -378,7 +378,8 @@ Result<> RedisAdoption::check_disk_budget() const {
   const bool keeps_log = has_data() && loaded_ == nullptr;
   const auto imported = keeps_log ? std::nullopt : std::optional(import_bytes());
   const Result<> room = check_room_for_saves(files_, config_.redis.appendonly, imported);
-  if (!has_data()) return room;
+  // An interrupted import was accepted earlier, and its own files now take a part of the space.
+  if (!has_data()) return record_.importing.empty() ? room : Result<>();
   // The import's own check would come only after the old data is set aside.
   if (const auto fits = imported ? check_free_space(config_.data_dir, *imported) : Result<>();
       !fits) {

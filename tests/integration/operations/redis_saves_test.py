@@ -1,6 +1,7 @@
 """Stops, saves and disk space on a node that has replaced Redis (docs/internals/redis-files.md)."""
 
 import os
+import resource
 import shutil
 import socket
 import subprocess
@@ -164,6 +165,15 @@ class DiskBudget(Saving):
         self.assertIn("is needed to keep Redis's files current", self.run_to_end("--check_config").stdout)
         self.assertIn("is needed to keep Redis's files current", self.start().log())
 
+    def test_an_interrupted_import_is_not_refused_for_its_own_files(self):
+        with self.redis("--save", "3600 1") as redis:
+            fill(redis, 20)
+        self.leave_free(590)
+        self.refusal(preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, (15 << 20, 15 << 20)))  # kills it during the snapshot
+        self.assertLess(shutil.disk_usage(self.home).free, 580 << 20)
+        self.start()
+        self.assertEqual(call("DBSIZE"), 20)
+
     def test_a_later_import_that_does_not_fit_offers_a_way_out(self):
         with self.running():
             self.assertEqual(call("SET", "own", 1), "OK")
@@ -202,6 +212,9 @@ class DiskBudget(Saving):
         until(lambda: len(list(self.home.glob("raftkv-data/log/*spare*"))) == 2, 30, "the log has its full size")
         self.leave_free(390)
         self.assertIn("reserved for the log", call("SAVE"))
+        self.assertEqual(call("BGSAVE"), "Background saving started")
+        wait_until_saved()
+        self.assertNotIn("snapshot was taken", node.log())
         self.assertEqual(call("SET", "x", 1), "OK")
         self.leave_free(200)
         self.assertEqual(call("SHUTDOWN"), FAILED)
