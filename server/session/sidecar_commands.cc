@@ -95,7 +95,7 @@ Execution renew_proxy(SessionContext& context, const CommandSpec& spec, const Pr
         item.log_proxy_record(record);
       }
     });
-    replica.sidecar_links().proxy_arrived(call.key);
+    replica.sidecar_links().proxy_renewed(call.key, context.client.created_us);
   }
   context.replies.add_text(valid ? ":1\r\n" : ":0\r\n",
                            {replica.executor().linearizable_read_gate()});

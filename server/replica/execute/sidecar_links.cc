@@ -24,7 +24,8 @@ constexpr LinkId kEverySubscriber{0, 1};
 void SidecarLinks::attach(LinkId id, AttachedLink& link) {
   fence(id);
   links_[id] = &link;
-  proxy_progressed(id.first);
+  // No renewal ends the grace period after a stall, so new clients must not prolong it.
+  if (!has_stalled_) proxy_progressed(id.first);
 }
 
 void SidecarLinks::detach(LinkId id, const AttachedLink& link) {
@@ -39,7 +40,7 @@ void SidecarLinks::fence(LinkId id) {
 
 // A checkpoint must stay within the history of the next leader, which may have just restarted.
 bool SidecarLinks::refresh_checkpoints(bool last) {
-  if (links_.empty() || !executor_.is_ready_leader() || !executor_.idle()) return false;
+  if (links_.empty() || !executor_.is_ready_leader() || (!last && !executor_.idle())) return false;
   if (refreshed_index_ != state_.applied_index() &&
       (last || history_.turnover() != refreshed_turnover_ ||
        consensus_.monotonic_us() >= refresh_at_us_)) {
@@ -63,7 +64,9 @@ void SidecarLinks::stop() {
 
 void SidecarLinks::begin_leading() {
   cutoffs_ = {{LinkId{}, 0}};
+  leading_since_us_ = consensus_.monotonic_us();
   ready_since_us_.reset();
+  has_stalled_ = false;
 }
 
 uint64_t SidecarLinks::grace_us() const {
@@ -110,9 +113,11 @@ void SidecarLinks::proxy_progressed(uint64_t key) {
     extend_grace_period(proxy->second, consensus_.monotonic_us() + grace_us());
 }
 
-void SidecarLinks::proxy_arrived(uint64_t key) {
+// A proxy that learns of a new term reconnects, and renews only after it has resumed its
+// subscribers. It knows nothing of a stall, so its renewals continue while they are still resuming.
+void SidecarLinks::proxy_renewed(uint64_t key, raft::MonotonicUs connected_us) {
   begin_grace_period();
-  if (awaited_proxies_.erase(key) == 0) return;
+  if (has_stalled_ || connected_us < leading_since_us_ || awaited_proxies_.erase(key) == 0) return;
   grace_until_us_ = 0;
   for (const auto& [other, until_us] : awaited_proxies_)
     grace_until_us_ = std::max(grace_until_us_, until_us);
@@ -142,7 +147,10 @@ void SidecarLinks::log_cutoffs() {
   if (cutoffs_.empty() || stopped_) return;
   if (cutoffs_.size() > kPendingCutoffsMax) cutoffs_ = {{kEverySubscriber, 0}};
   // The rollback of stalled commits ends links, too. Their subscribers get a new grace period.
-  if (!executor_.is_ready_leader()) return ready_since_us_.reset();
+  if (!executor_.is_ready_leader()) {
+    has_stalled_ |= std::exchange(ready_since_us_, std::nullopt).has_value();
+    return;
+  }
   if (!history_.active()) return cutoffs_.clear();
   begin_grace_period();
   discount_own_delay();

@@ -52,8 +52,9 @@ class SidecarLinks final : private GatedOutput {
   // The proxy has presented a link or a subscriber. Extends its grace period, because more may
   // follow.
   void proxy_progressed(uint64_t key);
-  // The proxy has no more subscribers to resume. Requires Executor::is_ready_leader().
-  void proxy_arrived(uint64_t key);
+  // The proxy has renewed its session on a connection that was opened at `connected_us`. That ends
+  // its grace period, unless it may be unaware of lost links. Requires Executor::is_ready_leader().
+  void proxy_renewed(uint64_t key, raft::MonotonicUs connected_us);
 
   // True if subscriber counts must not be revealed now. Otherwise they may be revealed once the
   // writes so far are committed.
@@ -94,10 +95,12 @@ class SidecarLinks final : private GatedOutput {
   std::map<LinkId, BatchNumber> cutoffs_;
   // The end of each proxy's grace period, by its key.
   std::map<uint64_t, raft::MonotonicUs> awaited_proxies_;
+  raft::MonotonicUs leading_since_us_ = 0;
   std::optional<raft::MonotonicUs> ready_since_us_;  // in this term
   raft::MonotonicUs grace_until_us_ = 0;             // the latest of awaited_proxies_
   raft::MonotonicUs discounted_us_ = 0;              // when discount_own_delay() last ran
   bool was_writable_ = true;                         // at that time
+  bool has_stalled_ = false;                         // links have ended in this term's rollback
   bool stopped_ = false;
   Sweep<LinkId> refresh_;
   raft::MonotonicUs refresh_at_us_ = 0;

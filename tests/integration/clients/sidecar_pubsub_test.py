@@ -7,10 +7,12 @@ import unittest
 
 import pytest
 
-from scripts.bench.sidecar import Crowd, crash, transfer
+from scripts.bench.sidecar import Crowd, crash, raise_file_limit, transfer
+from tests.harness.certificates import Authority
 from tests.harness.cluster import SANITIZED, Cluster, patience, until
 from tests.harness.sidecar import Sidecar
 from tests.harness.wire import ConnectionLost
+from tests.integration.cluster.slow_disks_test import faulty_cluster
 
 
 def subscribe(test, connection):
@@ -221,3 +223,21 @@ class ManySubscribers(unittest.TestCase):
             kept, _, *waits = crowd.change_leader(event, share=0.2)
             self.assertEqual(kept, count, event.__name__)
             self.assertLess(max(waits), 2, event.__name__)
+
+    def test_they_survive_stalled_commits(self):
+        raise_file_limit()
+        authority = Authority(self.enterContext(tempfile.TemporaryDirectory()))
+        tls = [*authority.server_flags(authority.issue("node"), "allow"), "--tls_auth_clients=no"]
+        cluster = self.enterContext(faulty_cluster(3, [*tls, "--disk_stall_ms=500"]))
+        proxy = self.enterContext(Sidecar(cluster, *authority.cli_flags()))
+        subscribers = [subscribe(self, proxy.connect()) for _ in range(800)]
+        publisher = self.enterContext(proxy.connect())
+        for node in cluster.followers():
+            node.delay_syncs(3600)
+        for command in (("SET", "k", "v"), ("PUBLISH", "c", "m"), ("GET", "k")):  # only a waiting read causes a rollback
+            publisher.send(*command)
+        until(lambda: proxy.metric("lost_links_total") > 0, 20, "the leader rolls back its writes", pause=0.02)
+        for node in cluster.nodes:
+            node.delay_syncs(0)
+        self.assertEqual([publisher.read() for _ in range(3)], ["OK", len(subscribers), b"v"])
+        self.assertEqual(publisher.call("PUBLISH", "c", "m"), len(subscribers))

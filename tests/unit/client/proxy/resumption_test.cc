@@ -402,8 +402,47 @@ TEST_F(GracePeriod, ADeadProxyIsNotAwaitedBecauseAnotherMakesProgress) {
     pass_ms(500);
   }
   EXPECT_TRUE(hides_counts());
-  renew();
+  announce_resumption();
   pass_ms(50);
+  EXPECT_FALSE(hides_counts());
+}
+
+TEST_F(GracePeriod, IsNotEndedByAProxyThatHasYetToNoticeTheNewTerm) {
+  call("SUBSCRIBE c");
+  pass_ms(50);
+  fail_over();
+  renew();  // on a connection of the earlier term
+  pass_ms(50);
+  EXPECT_FALSE(is_disconnected());
+}
+
+class GracePeriodAfterAStall : public GracePeriod {
+ protected:
+  GracePeriodAfterAStall() {
+    call("SUBSCRIBE c");
+    hold_commits();
+    publish("PUBLISH c 1\nSET k v\nGET k");
+    pass_ms(3000);
+    EXPECT_TRUE(link->finished());
+    link.reset();
+    connection->drop_link();
+    pass_ms(50);
+    release();
+  }
+};
+
+TEST_F(GracePeriodAfterAStall, IsNotEndedByARenewalButByTheLastSubscriber) {
+  announce_resumption();
+  pass_ms(50);
+  EXPECT_EQ(call(), message("1"));
+  EXPECT_FALSE(hides_counts());
+}
+
+TEST_F(GracePeriodAfterAStall, IsNotProlongedByNewClients) {
+  for (int i = 0; i < 6; ++i) {
+    publish("GET k");
+    pass_ms(500);
+  }
   EXPECT_FALSE(hides_counts());
 }
 
@@ -501,7 +540,7 @@ TEST_F(GracePeriod, AScriptThatTurnsOutToPublishRunsOnceAfterwards) {
                                steps, count)),
               ":1\r\n");
     resume_subscriber();
-    renew();
+    announce_resumption();
     EXPECT_EQ(call(), ":2\r\n:3\r\n") << steps;
     subscribers.clear();
   }
@@ -531,6 +570,23 @@ TEST_F(GracePeriod, CheckpointsAreRefreshedInSlicesExceptBeforeAStop) {
   client.call("INCR n");
   node.replica().sidecar_links().stop();
   EXPECT_EQ(refreshed(), kSubscribers);
+}
+
+// The snapshot of a stopping node may be newer than the previous checkpoint.
+TEST_F(Resumption, AStopRefreshesTheCheckpointsEvenDuringAScript) {
+  call("SUBSCRIBE c");
+  client.call("INCR n");
+  client.call("INCR n");
+  call();
+  const auto direct = open_server_session();
+  direct->receive(kSlowWrite);
+  ASSERT_TRUE(node.replica().executor().scripts().paused());
+  node.replica().sidecar_links().stop();
+  const std::string output = link->take_output();
+  node.settle();
+  const auto frame = sidecar::peek_frame(output);
+  ASSERT_TRUE(frame);
+  EXPECT_EQ(server::LinkCheckpoint::decode(frame->body)->position.index, last_index() - 1);
 }
 
 class ResumptionInACache : public Resumption {

@@ -31,6 +31,10 @@ class Sidecar : public LeaderFixture {
     return client.call(fmt::format("RAFT.PROXY RENEW {} {} {}", context.secret,
                                    context.route.session, acknowledgements));
   }
+  // As a proxy does when it has resumed its subscribers on a new leader.
+  void announce_resumption() {
+    direct_replies(fmt::format("RAFT.PROXY RENEW {} {}", context.secret, context.route.session));
+  }
   void bind_session() {
     context.route.session = std::stoull(open_session());
     EXPECT_EQ(renew(), ":1\r\n");
@@ -75,7 +79,7 @@ class Sidecar : public LeaderFixture {
     connection->advance();
     if (renewed_term != context.route.term && !connection->awaits_resumption()) {
       renewed_term = context.route.term;
-      renew();
+      announce_resumption();
     }
     if (!connection->has_link()) {
       link.reset();
