@@ -232,8 +232,10 @@ void LinkCheckpoints::on_delivered(bool logged) {
   push_checkpoint();
 }
 
-void LinkCheckpoints::refresh() {
-  if (subscribes() || (has(sidecar::kResumesWatches) && !watches_.empty())) push_checkpoint();
+void LinkCheckpoints::refresh(raft::Index index) {
+  const bool is_due = std::exchange(refreshed_index_, index) != index;
+  if ((is_due && subscribes()) || (has(sidecar::kResumesWatches) && !watches_.empty()))
+    push_checkpoint();
 }
 
 void LinkCheckpoints::push_checkpoint() {

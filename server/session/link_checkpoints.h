@@ -58,7 +58,7 @@ class LinkCheckpoints final : private DeliveryObserver {
   std::string frames_for_reply(bool failed, Gate gate);
   // The frame for a push; nothing if the push must be dropped.
   std::optional<resp::sidecar::FrameKind> frame_for_push();
-  void refresh();
+  void refresh(raft::Index index);
   // Call this before the link's subscriptions stop counting, unless its client has ended them.
   void stop();
   bool stopped() const { return stopped_; }
@@ -84,6 +84,7 @@ class LinkCheckpoints final : private DeliveryObserver {
   BatchNumber batch_ = 0;          // the link's further output follows the commit of this batch
   Change change_ = Change::kNone;  // by the current command
   size_t watched_before_ = 0;      // that command
+  raft::Index refreshed_index_ = 0;
   bool in_message_ = false;
   bool got_unlogged_ = false;  // so the client probably expects more such messages
   bool stopped_ = false;

@@ -47,7 +47,7 @@ class SidecarLink final : private ReplyFramer, private ReceiptWriter, private At
   };
 
   void fence() override { context_.client.subscriber->disconnect(); }
-  void refresh_checkpoint() override { checkpoints_.refresh(); }
+  void refresh_checkpoint(raft::Index index) override { checkpoints_.refresh(index); }
   Execution restore(Args directive);
   bool follow_directive(Args args);
   void start(uint64_t number, uint64_t status, uint64_t blocked_ms, uint64_t features);

@@ -1,7 +1,6 @@
 #include "server/replica/execute/sidecar_links.h"
 
 #include <algorithm>
-#include <functional>
 #include <utility>
 
 #include "resp/sidecar_protocol.h"
@@ -42,15 +41,19 @@ void SidecarLinks::fence(LinkId id) {
 bool SidecarLinks::refresh_checkpoints(bool last) {
   if (links_.empty() || !executor_.is_ready_leader() || (!last && !executor_.idle())) return false;
   if (refreshed_index_ != state_.applied_index() &&
-      (last || history_.turnover() != refreshed_turnover_ ||
+      (last || history_.message_turnover() != message_turnover_ ||
        consensus_.monotonic_us() >= refresh_at_us_)) {
     refreshed_index_ = state_.applied_index();
-    refreshed_turnover_ = history_.turnover();
+    message_turnover_ = history_.message_turnover();
     refresh_at_us_ = consensus_.monotonic_us() + kCheckpointRefreshUs;
     refresh_.request();
   }
+  // Writes fill the history of changes many times a second, but that concerns no subscriber.
+  if (std::exchange(change_turnover_, history_.change_turnover()) != history_.change_turnover())
+    refresh_.request();
   do {
-    refresh_.advance(links_, kRefreshesPerTurn, std::mem_fn(&AttachedLink::refresh_checkpoint));
+    refresh_.advance(links_, kRefreshesPerTurn,
+                     [this](AttachedLink* link) { link->refresh_checkpoint(refreshed_index_); });
   } while (last && refresh_.has_work());
   return refresh_.has_work();
 }

@@ -23,7 +23,8 @@ class AttachedLink {
  public:
   // Makes sure that no further request of this link runs.
   virtual void fence() = 0;
-  virtual void refresh_checkpoint() = 0;
+  // A link without watches is refreshed only once for each `index`.
+  virtual void refresh_checkpoint(raft::Index index) = 0;
 
  protected:
   ~AttachedLink() = default;
@@ -104,8 +105,9 @@ class SidecarLinks final : private GatedOutput {
   bool stopped_ = false;
   Sweep<LinkId> refresh_;
   raft::MonotonicUs refresh_at_us_ = 0;
-  raft::Index refreshed_index_ = 0;
-  uint64_t refreshed_turnover_ = 0;
+  raft::Index refreshed_index_ = 0;  // when the latest refresh of all links began
+  uint64_t message_turnover_ = 0;    // of the history at that time
+  uint64_t change_turnover_ = 0;     // when the watches were last due
 };
 
 }  // namespace raftkv::server

@@ -32,6 +32,11 @@ void EventHistory::EntryEnds::add(raft::Index index, uint64_t count) {
   if (count == last_count()) return;
   if (ends_.size() == kHistoryEntriesMax) ends_.pop_front();
   ends_.push_back({index, count});
+  ++added_;
+}
+
+uint64_t EventHistory::EntryEnds::turnover() const {
+  return added_ / (kHistoryEntriesMax / 8);
 }
 
 std::optional<uint64_t> EventHistory::EntryEnds::count_after(raft::Index index, uint64_t further,
@@ -130,9 +135,12 @@ EventPosition EventHistory::position(BatchNumber batch) const {
   return {applied_, end.messages - base.messages, end.changes - base.changes};
 }
 
-uint64_t EventHistory::turnover() const {
-  return total_message_bytes_ / (message_bytes_max_ / 8) + total_.changes / (kChangesMax / 8) +
-         applied_ / (kHistoryEntriesMax / 8);
+uint64_t EventHistory::message_turnover() const {
+  return total_message_bytes_ / (message_bytes_max_ / 8) + message_ends_.turnover();
+}
+
+uint64_t EventHistory::change_turnover() const {
+  return total_.changes / (kChangesMax / 8) + change_ends_.turnover();
 }
 
 bool EventHistory::may_have_changed(const EventPosition& since,

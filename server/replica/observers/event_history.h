@@ -67,8 +67,9 @@ class EventHistory {
   // The position after the recorded events of this batch and earlier ones. It is valid on other
   // nodes once the batch is committed.
   EventPosition position(BatchNumber batch) const;
-  // Increases by 1 when about an eighth of the capacity has been replaced.
-  uint64_t turnover() const;
+  // These increase by 1 when about an eighth of that sequence's capacity has been replaced.
+  uint64_t message_turnover() const;
+  uint64_t change_turnover() const;
   // True unless it is certain that none of the keys was modified. Expiry and flushes do not count,
   // because EXEC checks whether the keys still exist.
   bool may_have_changed(const EventPosition& since, std::span<const DatabaseKeyView> keys) const;
@@ -93,6 +94,7 @@ class EventHistory {
     void restart(raft::Index index, uint64_t count) { ends_.assign(1, {index, count}); }
     bool has_events() const { return ends_.size() > 1; }
     uint64_t last_count() const { return ends_.back().count; }
+    uint64_t turnover() const;
     // How many of `total` events follow that entry and `further` events; nothing if unknown.
     std::optional<uint64_t> count_after(raft::Index index, uint64_t further, uint64_t total) const;
 
@@ -102,6 +104,7 @@ class EventHistory {
       uint64_t count = 0;
     };
     std::deque<End> ends_{1};  // the oldest known position, then the entries with events
+    uint64_t added_ = 0;
   };
   struct BatchEnd {
     BatchNumber batch = 0;

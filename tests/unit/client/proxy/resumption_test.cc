@@ -572,6 +572,21 @@ TEST_F(GracePeriod, CheckpointsAreRefreshedInSlicesExceptBeforeAStop) {
   EXPECT_EQ(refreshed(), kSubscribers);
 }
 
+TEST_F(GracePeriod, ManyWritesRefreshTheCheckpointsOfWatchesButNotOfSubscribers) {
+  resume_subscriber();
+  call("WATCH k");
+  pass_ms(1100);
+  client.call("INCR n");
+  subscribers.back()->take_output();
+  std::string writes = "MSET";
+  for (int i = 0; i < 1024; ++i) writes += " a 1";
+  for (size_t i = 0; i < 2 * server::EventHistory::kChangesMax / 1024; ++i) client.call(writes);
+  EXPECT_LT(subscribers.back()->take_output().size(), 3 * sidecar::kHeaderBytes);
+  call();
+  fail_over();
+  EXPECT_TRUE(commits());
+}
+
 // The snapshot of a stopping node may be newer than the previous checkpoint.
 TEST_F(Resumption, AStopRefreshesTheCheckpointsEvenDuringAScript) {
   call("SUBSCRIBE c");
