@@ -544,10 +544,11 @@ void diagnose_memory(const ClusterStatus& cluster, const MemberStatuses& members
       fmt::format("The dataset uses {} of the {} allowed by maxmemory on {}", human_bytes(used),
                   human_bytes(limit), node_name(smallest->id));
   if (has_room) {
-    return all.push_back({Severity::kWarning, Rule::kMemory, 0,
-                          taken + ". A command was just refused because it needed too much memory.",
-                          "Send smaller commands, or increase the limit named in the client's "
-                          "error (maxmemory or maxmemory-clients) on all nodes."});
+    return all.push_back(
+        {Severity::kWarning, Rule::kMemory, 0,
+         taken + ". A command was just refused because it needed too much memory.",
+         "Send smaller commands, or add memory and increase the limit named in the "
+         "client's error (maxmemory or maxmemory-clients) on all nodes."});
   }
   const bool full = refused || used >= limit;
   all.push_back({full ? Severity::kError : Severity::kWarning, Rule::kMemory, 0,

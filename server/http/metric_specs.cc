@@ -109,7 +109,8 @@ constexpr MetricSpec kSpecs[] = {
     {"total_commands_timed_out", "commands_timed_out_total", kCounter,
      "Commands, transactions and scripts aborted for exceeding main_thread_busy_ms."},
     {"total_commands_too_large", "commands_too_large_total", kCounter,
-     "Commands refused for exceeding max_entry_bytes, script_memory or the request size limit."},
+     "Commands refused for exceeding max_entry_bytes, script_memory, the request size limit, or "
+     "the hard memory limit by themselves."},
     {"total_memory_waits", "memory_waits_total", kCounter,
      "Number of times a large request or command had to wait for memory."},
     {"total_standby_turns", "standby_turns_total", kCounter,

@@ -60,8 +60,11 @@ bool SessionContext::yields_memory() const {
 }
 
 bool SessionContext::await_memory(const Item& item, const CommandSpec& spec) {
-  if (item.exceeded_allowance() == 0 || replies.closed() || !replies.owner().enforces_deadlines() ||
-      !wait.begin_for_memory(client.commands - 1, item)) {
+  if (item.exceeded_allowance() == 0 || replies.closed() || !replies.owner().enforces_deadlines())
+    return false;
+  if (!wait.begin_for_memory(client.commands - 1, item)) {
+    if ((spec.flags & kReadonly) == 0 && !item.is_import_batch())
+      replica.executor().report_refusal_for_size(client, item.error());
     return false;
   }
   // Reverts begin_command().

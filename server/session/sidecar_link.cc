@@ -392,8 +392,11 @@ std::string SidecarLink::reply_for_receipt(Item& item) const {
   const bool silent = context_.replies.silent();
   const std::string settings = changed_settings();
   const size_t size = settings.size() + (silent ? 0 : item.reply().size());
+  // The ceiling has been checked already, so a large reply must not add to the entry's charge.
+  const size_t entry_bytes = item.records().size() + size - std::min(size, kWindowBytesMax);
   const bool fits_entry =
-      item.records().size() + size <= replica.options().command_bytes_max + kWindowBytesMax;
+      entry_bytes <= replica.options().command_bytes_max &&
+      (size <= kWindowBytesMax || replica.memory().charge_for_entry(entry_bytes) == 0);
   const OnceTable& table = replica.state().once();
   const size_t bytes_max = receipt_bytes_max() / 4 * 3;
   const bool fits_table = table.receipt_bytes() + size <= bytes_max;

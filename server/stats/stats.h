@@ -49,9 +49,9 @@ struct Stats {
   uint64_t entries_applied = 0;
   uint64_t commands_applied = 0;  // writes in those entries
   uint64_t reads_granted = 0;
-  uint64_t memory_refusals = 0;  // OOM errors, except for those of a full change stream
-  uint64_t memory_waits = 0;     // times that a request or a command began to wait for memory
-  uint64_t size_refusals = 0;    // commands above max_entry_bytes, and scripts above script_memory
+  uint64_t memory_refusals = 0;     // OOM errors, except for those of a full change stream
+  uint64_t memory_waits = 0;        // times that a request or a command began to wait for memory
+  uint64_t size_refusals = 0;       // commands that exceed a limit by themselves
   uint64_t commands_timed_out = 0;  // stopped at the time ceiling
   uint64_t standby_turns = 0;       // in which the standby thread ran consensus
   uint64_t moved_replies = 0;

@@ -169,6 +169,8 @@ size_t Evictions::expire(Item& item, size_t target, size_t steps_max) {
 size_t Evictions::evict(Item& item, size_t target, size_t keys_max,
                         std::span<const DatabaseKey> spared) {
   const std::string_view scope = eviction_scope(state_.settings().eviction.policy);
+  const size_t bytes_max = std::min(options_.command_bytes_max,
+                                    memory_.entry_bytes_with_evictions(item.records().size()));
   size_t keys = 0;
   for (; keys < keys_max && memory_.used() > target; ++keys) {
     const auto key = evictor_.choose(item.clock().now, spared);
@@ -177,7 +179,7 @@ size_t Evictions::evict(Item& item, size_t target, size_t keys_max,
     // Stops before the log entry exceeds --max_entry_bytes: a key's name may be as large as a
     // command.
     const size_t bytes = item.records().size() + encoded_size(words);
-    if (item.wrote() && bytes > options_.command_bytes_max) break;
+    if (item.wrote() && bytes > bytes_max) break;
     const data::Entry& entry = *state_.keyspace(key->database).find_stored(key->key);
     state_.counter().stats().evicted_idle_seconds += static_cast<uint64_t>(
         state_.access_meter().idle_seconds(data::access_of(entry), item.clock().now));

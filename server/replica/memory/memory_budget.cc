@@ -66,12 +66,19 @@ size_t MemoryBudget::default_entry_bytes() const {
                                                            : plan.base_entry_bytes;
 }
 
+size_t MemoryBudget::entry_bytes_with_evictions(size_t bytes) const {
+  const size_t base = limits_.common_plan().base_entry_bytes;
+  return std::max(base, bytes + base / 8);
+}
+
 std::string MemoryBudget::advice_for_entry(size_t bytes) const {
   const MemoryPlan& plan = limits_.common_plan();
   if (options_.derives_entry_limit && bytes <= plan.entry_bytes) {
     return fmt::format("run 'raftkv-cli upgrade finish', which raises the limit to {}",
                        plan.entry_bytes);
   }
+  if (limits_.has_unknown_member() && bytes > plan.base_entry_bytes)
+    return "start and upgrade every node before you increase the limit";
   if (bytes > plan.affordable_entry_bytes)
     return "add memory to every node before you increase the limit";
   return fmt::format("increase the limit on every node, to at most {}",
@@ -138,7 +145,8 @@ size_t MemoryBudget::drained_allowance(bool during_replay) const {
 }
 
 bool MemoryBudget::drains_slowly() const {
-  return *reply_bytes_ > headroom() / 32 || retained() > retained_max() || has_garbage();
+  return *reply_bytes_ > headroom() / 32 || retained() > retained_max() || has_garbage() ||
+         entry_charge_ != 0;
 }
 
 size_t MemoryBudget::without_reserved(size_t allowance) const {

@@ -91,6 +91,9 @@ class MemoryBudget {
   // Counts that charge, from the execution of a large write until all such writes have committed.
   void add_entry_charge(size_t bytes) { entry_charge_ += bytes; }
   void clear_entry_charge() { entry_charge_ = 0; }
+  // How far evictions may extend a log entry of `bytes`. They run after the ceiling is checked, so
+  // their copies must fit in the log's own buffers. Later turns evict the rest.
+  size_t entry_bytes_with_evictions(size_t bytes) const;
   // What an operator can do so that an entry of `bytes` is accepted, as an imperative clause.
   std::string advice_for_entry(size_t bytes) const;
 
@@ -101,8 +104,8 @@ class MemoryBudget {
   size_t allowance_during_replay() const;
   // What the allowance would be once replies, old values and garbage have drained.
   size_t drained_allowance(bool during_replay) const;
-  // True if much of that is held by clients or is garbage, and may take seconds to drain. The undo
-  // log drains quickly, but is never empty under load.
+  // True if much of that is held by clients, by a large entry or by garbage, and may take seconds
+  // to drain. The undo log drains quickly, but is never empty under load.
   bool drains_slowly() const;
   // The allowance that the first waiting command needs, and that later commands must leave to it.
   size_t reserved() const { return reserved_; }

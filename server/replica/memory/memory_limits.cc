@@ -58,7 +58,7 @@ void MemoryLimits::update() {
     }
   }
   // A member whose memory is unknown is sent no more than a leader of release 1.3 would send it.
-  if (sizes_.size() + 1 < member_count_) {
+  if (has_unknown_member()) {
     common.headroom = std::min(common.headroom, plan_memory(0, smallest_).headroom);
     common.entry_bytes = common.base_entry_bytes;
   }

@@ -41,6 +41,8 @@ class MemoryLimits {
   const MemoryPlan& own_plan() const { return own_plan_; }
   // The same for smallest(), but its headroom and entry sizes are those that all members afford.
   const MemoryPlan& common_plan() const { return common_plan_; }
+  // True if a member has not announced its memory: it runs release 1.3, or is down.
+  bool has_unknown_member() const { return sizes_.size() + 1 < member_count_; }
 
   // Another member's limit that is in force because it is lower than this node's.
   struct Reduction {

@@ -66,6 +66,10 @@ void fit_pool(MemoryPlan& plan, uint64_t memory, uint64_t maxmemory) {
   plan.headroom = std::max({share, left_after(usual_ceiling, data), mebibytes(16)});
   plan.fragmented_max = std::min(plan.fragmented_max, std::max(pool / 4, mebibytes(16)));
   plan.heap_max = memory - std::min(memory / 6, left_after(memory, data) / 7 * 2);
+  // A burst must not cause an emergency, and the values, undo records and log entries of its
+  // requests take several times as much as the requests.
+  plan.large_request_bytes =
+      std::max(left_after(plan.heap_max, data + plan.process_bytes) / 10, mebibytes(1));
 }
 
 }  // namespace
@@ -83,9 +87,11 @@ MemoryPlan plan_memory(uint64_t memory, uint64_t maxmemory) {
   plan.headroom = assumed_headroom(maxmemory);
   plan.fragmented_max = std::max(maxmemory / 8, mebibytes(24));
   if (memory != 0) fit_pool(plan, memory, maxmemory);
-  plan.affordable_entry_bytes = std::min(
-      plan.base_entry_bytes + mebibytes(plan.headroom / mebibytes(kEntryCopies)), mebibytes(512));
-  plan.entry_bytes = std::min(plan.affordable_entry_bytes, mebibytes(64));
+  const auto entry_within = [&plan](uint64_t bytes) {
+    return plan.base_entry_bytes + mebibytes(bytes / mebibytes(kEntryCopies));
+  };
+  plan.entry_bytes = std::min(entry_within(plan.headroom), mebibytes(64));
+  plan.affordable_entry_bytes = std::min(entry_within(plan.headroom / 2), mebibytes(512));
   return plan;
 }
 

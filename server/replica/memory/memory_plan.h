@@ -35,8 +35,11 @@ struct MemoryPlan {
   uint64_t headroom = 0;        // the ceiling is this far above maxmemory
   uint64_t fragmented_max = 0;  // for the holes in the heap
   uint64_t heap_max = 0;        // a larger heap is an emergency, in which clients are evicted
-  uint64_t affordable_entry_bytes = 0;  // the largest log entry whose copies fit in the headroom
-  uint64_t entry_bytes = 0;             // the same, but at most 64 MiB
+  uint64_t large_request_bytes = UINT64_MAX;  // for all large requests that are being received
+  uint64_t entry_bytes = 0;  // the largest log entry whose copies fit in the headroom, up to 64 MiB
+  // The highest explicit max_entry_bytes to advise. No copies are counted then, so they must fit
+  // beside a command that takes the whole headroom.
+  uint64_t affordable_entry_bytes = 0;
 };
 
 // `memory`: what the process may use, or 0 if that is unknown, as for a member of release 1.3.

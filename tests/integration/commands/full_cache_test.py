@@ -9,7 +9,7 @@ import pytest
 from tests.harness.burst import burst
 from tests.harness.cluster import ONE_LEADER, SANITIZED, Cluster, ClusterTestCase, patience, until
 from tests.harness.memory_limit import PARENT_GROUP, limit_memory
-from tests.harness.sidecar import Sidecar
+from tests.harness.sidecar import Sidecar, SidecarLink
 from tests.harness.wire import Connection, ErrorReply, encode
 
 MIB = 1 << 20
@@ -146,6 +146,15 @@ class InControlGroups(unittest.TestCase):
         with self.cache([256], 40) as leader:
             self.clear(leader, 200_000, "pattern")
 
+    def test_a_small_node_logs_no_reply_whose_copies_it_has_no_room_for(self):
+        with self.cache([256], 40) as leader, SidecarLink(leader.address) as link:
+            self.assertEqual(leader.call("SETRANGE", "value", 12 * MIB - 1, "x"), 12 * MIB)
+            session = leader.call("RAFT.SESSION", "OPEN", "TTL", 60)
+            leader.call("RAFT.PROXY", "RENEW", link.SECRET, session)
+            link.attach(session, 1)
+            self.assertGreater(len(link.request("GETEX", "value", "EX", 1000)), 12 * MIB)
+            self.assertLess(int(leader.info("memory")["mem_sidecar_replies"]), MIB)
+
     def test_a_script_is_stopped_before_the_smallest_member_is_killed(self):
         with self.cache([2048, 2048, 512], 60) as leader:
             fill(leader, 500_000)
@@ -171,6 +180,18 @@ class InControlGroups(unittest.TestCase):
     def test_400_000_keys_are_cleared_by_pattern_in_256_mib(self):
         with self.cache([256] * 3, 40) as leader:
             self.clear(leader, 400_000, "pattern")
+
+    @pytest.mark.long
+    def test_a_write_that_evicts_many_small_keys_kills_no_node(self):
+        with self.cache([1024], 70) as leader, leader.connect(patience(300)) as client:
+            first = 0
+            while leader.info("stats")["evicted_keys"] == "0":
+                client.call("EVAL", self.ADD_KEYS, 0, first, "pattern")
+                first += 10_000
+            for size in (30, 50, 70, 90):
+                reply = client.call("SETRANGE", f"large:{size}", size * MIB - 1, "x")
+                self.assertTrue(reply == size * MIB or reply.code == "OOM", reply)
+                until(lambda: int(leader.info("memory")["used_memory_dataset"]) <= 716 * MIB, 120, "the rest is evicted")
 
     @pytest.mark.long
     def test_the_largest_entries_that_a_full_cache_accepts_kill_no_node(self):

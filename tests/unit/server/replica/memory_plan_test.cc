@@ -116,6 +116,19 @@ TEST(EntryLimit, RisesOnlyWithClusterVersion5) {
               HasSubstr("add memory to every node"));
 }
 
+TEST(EntryLimit, NoHigherLimitIsAdvisedThanEveryMemberAffords) {
+  ReplicaOptions options = small_node(5);
+  options.derives_entry_limit = false;
+  test::OneNode node(options);
+  MemoryBudget& memory = node.replica().memory();
+  EXPECT_THAT(memory.advice_for_entry(mib(10)), HasSubstr(std::to_string(mib(16))));
+  EXPECT_THAT(memory.advice_for_entry(mib(20)), HasSubstr("add memory"));
+  raft::Membership membership;
+  membership.contexts = {{1, ""}, {2, ""}};
+  memory.limits().follow(membership);
+  EXPECT_THAT(memory.advice_for_entry(mib(10)), HasSubstr("upgrade every node"));
+}
+
 TEST(EntryLimit, TheCopiesOfALargeEntryCountUntilItHasCommitted) {
   test::OneNode node(small_node(5));
   test::Client client(node);
@@ -126,6 +139,7 @@ TEST(EntryLimit, TheCopiesOfALargeEntryCountUntilItHasCommitted) {
   ASSERT_TRUE(client.send("SET a " + value));
   node.settle();
   EXPECT_LT(node.replica().memory().allowance() + mib(40), before);
+  EXPECT_TRUE(node.replica().memory().drains_slowly()) << "others must wait for a slow commit";
   node.start_disk();
   node.settle();
   EXPECT_GT(node.replica().memory().allowance() + mib(20), before);

@@ -335,6 +335,13 @@ TEST_F(WaitingForMemory, ACommandThatCannotFitByItselfFails) {
   EXPECT_THAT(call_after_wait({"SRANDMEMBER", "set", "-1000000"}), stopped_by_ceiling());
 }
 
+TEST_F(WaitingForMemory, OnlyAWriteThatCannotFitIsReportedAsTooLarge) {
+  call_after_wait({"SRANDMEMBER", "set", "-1000000"});
+  EXPECT_EQ(node.replica().stats().size_refusals, 0u);
+  EXPECT_THAT(client.call("SETRANGE large 100000000 x"), stopped_by_ceiling());
+  EXPECT_EQ(node.replica().stats().size_refusals, 1u);
+}
+
 TEST_F(WaitingForMemory, OnlySmallCommandsOvertakeAWaitingOne) {
   ASSERT_FALSE(client.send(kLargeRead));
   node.settle();
