@@ -213,9 +213,10 @@ void ClientConnection::end_large_request() {
 void ClientConnection::follow_large_request(bool executed) {
   if ((executed || blocked_ || phase_ != Phase::kOpen) && !in_large_transaction()) {
     end_large_request();
-    if (context_.memory.waiting != 0) input_.release_large();
+    if (blocked_ || context_.memory.waiting != 0) input_.release_large();
   }
-  if (logged_in_ && input_.is_large() && !is_execution_paused()) begin_large_request();
+  if (logged_in_ && input_.is_large() && (!is_execution_paused() || waits_by_choice()))
+    begin_large_request();
   // A transaction also grows by commands that were read earlier, so it must not count as admitted
   // until its next read.
   if (in_large_transaction() && phase_ == Phase::kOpen && !blocked_ && !awaits_room_) {
@@ -536,9 +537,14 @@ void ClientConnection::account_memory() {
         now.buffers + socket_bytes_ + (tls ? tls->memory() - tls->input_memory() : 0);
   }
   if (!awaits_room_ && logged_in_) now.relayed = multiplexed_.buffered_input();
-  if (large_request_) [[unlikely]] {
+  if (large_request_ || input_.is_large()) [[unlikely]] {
     if (awaits_room_) now.waiting = now.buffers;
     if (!awaits_room_ && !blocked_) now.buffers += transaction_growth();
+    if (in_large_transaction() || input_.memory() > kModerateBytes) {
+      (awaits_room_ ? now.large_waiting : now.large) = now.buffers;
+    } else if (!awaits_room_) {
+      now.moderate = now.buffers;
+    }
   }
   context_.set_memory(memory_, now);
   account_backlog(unsent);
@@ -568,14 +574,14 @@ void ClientConnection::set_delayed(bool delayed) {
 bool ClientConnection::holds_temporary_memory() const {
   if (awaits_room_) return false;
   return large_request_ || output_.busy() || multiplexed_.buffered_output() != 0 ||
-         (is_execution_paused() && !sink_->awaits_element() &&
+         (is_execution_paused() && !waits_by_choice() &&
           (input_.is_large() || in_large_transaction()));
 }
 
 // Counts only the time in which it is the client's turn to send or to read.
 bool ClientConnection::exceeds_hold_time(uint64_t elapsed_ms, uint64_t stall_ms) {
   const bool must_send =
-      large_request_ && !awaits_room_ && (!is_execution_paused() || sink_->awaits_element());
+      large_request_ && !awaits_room_ && (!is_execution_paused() || waits_by_choice());
   const bool must_read = output_.busy() || multiplexed_.buffered_output() != 0;
   output_.account_sent(sink_->state());
   const uint64_t bytes = state().total_input_bytes + state().total_output_bytes;

@@ -169,6 +169,8 @@ class ClientConnection final : public SessionOwner, public Stranger, private Dup
   bool is_at_safe_point(uint64_t waited_ms) const;
   bool in_transaction() const { return state().watched != 0 || state().multi_queued >= 0; }
   bool withholds_replies() const;
+  // True in a command such as BLPOP or WAIT, for which the client has chosen the timeout.
+  bool waits_by_choice() const { return sink_->may_wait_forever() && !sink_->is_paused(); }
 
   // Output and the end.
   void on_written(int status) override;

@@ -59,12 +59,11 @@ void ConnectionContext::record_shortage() {
 }
 
 size_t ConnectionContext::buffer_limit() const {
-  return options.buffer_bytes_max / (uv_now(loop) < shortage_until_ms ? 4 : 1);
+  return options.buffer_bytes_max / (has_shortage() ? 4 : 1);
 }
 
 size_t ConnectionContext::tolerated_bytes(size_t waiting) const {
-  if (large_requests.empty() || uv_now(loop) < shortage_until_ms) return 0;
-  return std::min(waiting + memory.relayed, options.buffer_bytes_max);
+  return large_requests.empty() ? 0 : std::min(waiting + memory.relayed, buffer_limit());
 }
 
 // The size of a request with many arguments is known only at its end, so several half-received ones
@@ -73,14 +72,18 @@ bool ConnectionContext::has_room(const ClientMemory& own, size_t more, bool is_o
                                  bool is_moderate) const {
   const size_t limit = buffer_limit();
   if (limit == 0) return true;
-  // The last quarter is left for replies and small requests, and half of it for moderate ones.
-  const size_t moderate = is_moderate ? limit / 8 : 0;
-  const size_t used = memory.buffers + more - std::min(memory.buffers + more, moderate);
-  if (used + std::min(memory.unsent, limit / 4) <= limit - limit / 4 &&
-      used <= large_requests_bytes_max)
+  // The last quarter is left for replies and small requests. Half of it is for moderate ones,
+  // whatever the large ones hold.
+  const size_t alike = more + (is_moderate ? memory.moderate : memory.large + memory.large_waiting);
+  const size_t used = memory.buffers + more + std::min(memory.unsent, limit / 4);
+  if (alike <= large_requests_bytes_max &&
+      (used <= limit - limit / 4 || (is_moderate && alike <= limit / 8)))
     return true;
+  // Complete requests pile up while writes are throttled, so even the oldest waits for those.
+  const size_t admitted = is_moderate ? memory.moderate - own.moderate : memory.large - own.large;
   const size_t active = memory.buffers - tolerated_bytes(memory.waiting - own.waiting);
-  return is_oldest && active + more <= limit - limit / 8;
+  return is_oldest && admitted <= large_requests_bytes_max / 2 &&
+         active + more <= limit - limit / 8;
 }
 
 std::string name_in_log(const ClientState& client) {

@@ -55,6 +55,10 @@ struct ClientMemory {
   size_t waiting = 0;  // `buffers`, while a large request waits for memory
   // Otherwise the part of `buffers` that a relay has sent ahead, which no admission can hold back.
   size_t relayed = 0;
+  // `buffers`, from the admission of a request of that size until it has run.
+  size_t large = 0;
+  size_t moderate = 0;
+  size_t large_waiting = 0;  // `waiting`, if it has already received more than a moderate request
 };
 
 // What the connections of one listener share.
@@ -83,6 +87,7 @@ struct ConnectionContext {
   // of data, log and clients are independent of each other, and fragmentation has none, so this can
   // happen although all of them hold.
   void record_shortage();
+  bool has_shortage() const { return uv_now(loop) < shortage_until_ms; }
   // maxmemory-clients, or less for a while after a shortage. 0: no limit.
   size_t buffer_limit() const;
   // Of `waiting` and memory.relayed, the bytes for which no client is evicted. Waiting requests
@@ -93,7 +98,8 @@ struct ConnectionContext {
   bool has_room(const ClientMemory& own, size_t more, bool is_oldest, bool is_moderate) const;
   // True if new requests should be read in small steps, because they may have to wait.
   bool is_input_scarce() const {
-    return memory.buffers > options.buffer_bytes_max / 4 && options.buffer_bytes_max != 0;
+    return options.buffer_bytes_max != 0 && (memory.buffers > options.buffer_bytes_max / 4 ||
+                                             memory.large > large_requests_bytes_max / 2);
   }
   // Sets `part`, which is one connection's part of `memory`, to `value`.
   void set_memory(ClientMemory& part, ClientMemory value) {
@@ -102,6 +108,9 @@ struct ConnectionContext {
     memory.before_login += value.before_login - part.before_login;
     memory.waiting += value.waiting - part.waiting;
     memory.relayed += value.relayed - part.relayed;
+    memory.large += value.large - part.large;
+    memory.moderate += value.moderate - part.moderate;
+    memory.large_waiting += value.large_waiting - part.large_waiting;
     part = value;
   }
 

@@ -182,8 +182,10 @@ class ClientListener::Impl {
   size_t descriptors_ = 0;            // how many it allows
   size_t memory_low_since_trim_ = 0;  // the least memory of all clients since trim_clients()
   uint64_t since_hold_check_ms_ = 0;
-  bool has_closed_holder_ = false;  // since clients began to wait for memory
-  size_t proxied_ = 0;              // clients that are proxied to the leader
+  // These two: since clients began to wait for memory.
+  bool has_closed_holder_ = false;
+  uint64_t futile_wait_ms_ = 0;
+  size_t proxied_ = 0;  // clients that are proxied to the leader
 
   bool stopping_ = false;
   uint64_t stop_deadline_ms_ = 0;
@@ -497,6 +499,7 @@ void ClientListener::Impl::enforce_hold_times(uint64_t elapsed_ms) {
   const bool commands_wait = context_.memory.unsent != 0 && views_.dataset.memory().commands_wait;
   if (!requests_wait && !commands_wait) {
     has_closed_holder_ = false;
+    futile_wait_ms_ = 0;
     return;
   }
   const auto held_by = [&](const ClientConnection* connection) {
@@ -527,8 +530,11 @@ void ClientListener::Impl::enforce_hold_times(uint64_t elapsed_ms) {
     connection->close();
   }
   // Waiting is futile if the memory is held by lasting state, such as subscriptions. The oldest
-  // request then goes on, and evict_clients() decides who must leave.
+  // request then goes on, and evict_clients() decides who must leave. A shortage usually ends by
+  // itself, because it follows a large write.
   if (context_.memory.waiting == 0 || temporary > context_.buffer_limit() / 16) return;
+  futile_wait_ms_ += elapsed_ms;
+  if (context_.has_shortage() && futile_wait_ms_ < 2 * context_.options.hold_ms) return;
   ClientConnection& oldest = *context_.large_requests.front();
   if (oldest.awaits_room()) oldest.retry_large_request(/*forced=*/true);
 }

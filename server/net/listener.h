@@ -101,8 +101,8 @@ class ClientListener {
   // count.
   const DurationHistogram& reply_times() const;
 
-  // Large requests also wait while the buffers of all clients exceed `bytes`, except for the
-  // oldest.
+  // Large requests also wait while together they exceed `bytes`, although one may be larger.
+  // Those of moderate size get as much again.
   void limit_large_requests(size_t bytes);
   ClientOptions& options();  // CONFIG SET changes limits in place
   TlsPolicy& tls();          // of this port and the other ports for clients

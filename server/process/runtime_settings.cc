@@ -235,6 +235,7 @@ void RuntimeSettings::apply_settings() {
   client_ports_.listener().options() = config_.clients;
   replica_->observers().tracking().set_keys_max(config_.clients.tracked_keys_max);
   if (config_.replica.maxmemory != replica_->memory().limits().own()) apply_maxmemory();
+  limit_large_requests();
   replica_->state().timing().configure(config_.replica.timing);
   replica_->set_client_limits(
       {.busy_reply_ms = config_.replica.busy_reply_ms,
@@ -250,16 +251,20 @@ void RuntimeSettings::apply_maxmemory() {
   const ReplicaOptions& options = config_.replica;
   MemoryLimits& limits = replica_->memory().limits();
   limits.set_own(options.maxmemory);
-  const MemoryPlan& plan = limits.own_plan();
-  heap::set_limit(options.usable_memory, plan.heap_max);
-  // A burst of requests must not cause an emergency. Their values and log entries need memory, too.
-  const uint64_t occupied = std::min(options.maxmemory, plan.safe_maxmemory) + plan.process_bytes;
-  const uint64_t free = plan.heap_max - std::min(plan.heap_max, occupied);
-  client_ports_.listener().limit_large_requests(config_.given.has("maxmemory_clients") ? SIZE_MAX
-                                                                                       : free / 3);
+  heap::set_limit(options.usable_memory, limits.own_plan().heap_max);
+  limit_large_requests();
   const std::string warning = maxmemory_warning(options.usable_memory, options.maxmemory);
   LOG_IF(WARNING, !warning.empty())
       << warning << ". Lower maxmemory or add memory, or the kernel may kill this node";
+}
+
+// An operator who sets maxmemory-clients decides how much requests may take.
+void RuntimeSettings::limit_large_requests() {
+  const SettingSpec& spec = *find_setting("maxmemory_clients");
+  const bool is_set = config_.given.has("maxmemory_clients") ||
+                      parse_setting(spec, spec.default_value) != current_value(spec, config_);
+  const uint64_t planned = replica_->memory().limits().own_plan().large_request_bytes;
+  client_ports_.listener().limit_large_requests(is_set ? SIZE_MAX : planned);
 }
 
 // glog's own flags apply until the setting differs from its default.

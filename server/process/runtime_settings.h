@@ -51,6 +51,7 @@ class RuntimeSettings final : public Settings {
  private:
   Config exchange_config(Config config);
   void apply_settings();
+  void limit_large_requests();
 
   Config& config_;
   Mutex& consensus_lock_;

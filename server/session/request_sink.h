@@ -56,6 +56,8 @@ class RequestSink {
   // True if the command for which execute() returned kWait may wait forever, as WAIT can. The
   // connection must notice if the client disconnects in the meantime.
   virtual bool may_wait_forever() const { return false; }
+  // True if that command waits for the end of a pause, which is not the client's choice.
+  virtual bool is_paused() const { return false; }
   // True if that command waits until the replies of this or other clients have been sent.
   virtual bool awaits_memory() const { return false; }
   // True if the client waits for an element that others write (BLPOP). If it disconnects, it must

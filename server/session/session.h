@@ -48,6 +48,7 @@ class Session final : public RequestSink, public Subscriber {
   void prefetch_keys(Args keys) const override;
   size_t buffer_bytes() const override;
   size_t held_bytes() const override { return context_.replies.held_bytes(); }
+  bool is_paused() const override { return context_.wait.for_pause(); }
   bool awaits_memory() const override { return context_.awaits_memory(); }
   bool awaits_element() const override;
   bool awaits_messages() const override {

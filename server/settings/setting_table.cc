@@ -606,7 +606,8 @@ constexpr SettingSpec kSettingSpecs[] = {
                 "clients that use the most memory are disconnected. Specify a size of at least "
                 "1MiB, or a percentage of the available memory (see `maxmemory`). A single request "
                 "is limited to a quarter of this value, or to 1.5 times `max_entry_bytes` if that "
-                "is larger. 0: no limit."},
+                "is larger. Large requests that wait for memory may hold as much again. 0: no "
+                "limit."},
     {.name = "tracking_table_max_keys",
      .default_value = "1000000",
      .scales_down = true,

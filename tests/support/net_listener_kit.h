@@ -21,6 +21,7 @@ namespace raftkv::server::test {
 //   HOLD x   replies x once the test releases it: later replies wait behind it
 //   WAIT     is not taken before the test allows it
 //   POP      the same, and waits for an element
+//   STUCK    is never taken, like a write while commits lag
 //   QUIT     replies OK and ends the conversation
 //   AUTH     logs the client in
 //   RESET    logs it out
@@ -50,7 +51,7 @@ class ScriptedSink final : public RequestSink {
     EXPECT_FALSE(args.empty());
     EXPECT_FALSE(state_.close_after_reply);
     waits_for_ = !world_.wait_allowed && (args[0] == "WAIT" || args[0] == "POP") ? args[0] : "";
-    if (!waits_for_.empty()) return Execution::kWait;
+    if (!waits_for_.empty() || args[0] == "STUCK") return Execution::kWait;
     if (args[0] == "POST") return Execution::kHangUp;
     world_.executed.emplace_back(args.begin(), args.end());
     if (args[0] == "AUTH") state_.authenticated = true;

@@ -137,6 +137,63 @@ TEST_F(ClientMemoryTest, AClientThatTricklesIsDisconnectedOnlyIfOthersWait) {
   EXPECT_EQ(stats_.evicted_clients, 1u);
 }
 
+TEST_F(ClientMemoryTest, APipelineBehindWaitDoesNotHoldUpOthersForEver) {
+  options_.buffer_bytes_max = 16 << 20;
+  options_.hold_stall_ms = 100;
+  start();
+  listener_->limit_large_requests(1 << 20);
+  connect().send(request({"WAIT"}) + request({"ECHO", "never", std::string(2 << 20, 'a')}));
+  ASSERT_TRUE(until([&] { return world_.sinks.at(0)->state().input_bytes > 2 << 20; }));
+  Socket& other = connect();
+  other.send(request({"ECHO", "done", std::string(1 << 20, 'a')}));
+  EXPECT_TRUE(answers(other, bulk("done")));
+  EXPECT_EQ(stats_.evicted_clients, 1u);
+}
+
+TEST_F(ClientMemoryTest, CompleteRequestsThatCannotRunYetDoNotPileUp) {
+  options_.buffer_bytes_max = 16 << 20;
+  start();
+  listener_->limit_large_requests(2 << 20);
+  for (int i = 0; i < 10; ++i) connect().send(request({"STUCK", std::string(1 << 20, 'a')}));
+  const uint64_t began_ms = now_ms();
+  ASSERT_TRUE(until([&] { return stats_.memory_waits != 0 && now_ms() > began_ms + 500; }));
+  EXPECT_LT(listener_->buffers().total, 6u << 20);
+}
+
+TEST_F(ClientMemoryTest, AShortageEvictsNoWaitingRequestAndDelaysNoModerateOne) {
+  options_.buffer_bytes_max = 16 << 20;
+  options_.hold_stall_ms = UINT32_MAX;
+  start();
+  listener_->limit_large_requests(2 << 20);
+  const std::string large = request({"ECHO", "done", std::string(3 << 20, 'a')});
+  Socket& first = connect();
+  first.send(large.substr(0, 1 << 20));
+  ASSERT_TRUE(until([&] { return world_.sinks.at(0)->state().input_bytes == 1 << 20; }));
+  for (int i = 0; i < 80; ++i) connect().send(large.substr(0, 100'000));
+  ASSERT_TRUE(until([&] { return stats_.memory_waits == 80; }));
+  heap_reserve::report_shortage();
+  loop_.turns(5);
+  Socket& moderate = connect();
+  moderate.send(request({"ECHO", "overtakes", std::string(100'000, 'a')}));
+  EXPECT_TRUE(answers(moderate, bulk("overtakes")));
+  first.send(large.substr(1 << 20));
+  EXPECT_TRUE(answers(first, bulk("done")));
+  EXPECT_EQ(stats_.evicted_clients, 0u);
+}
+
+TEST_F(ClientMemoryTest, ARequestThatFitsWaitsForTheEndOfAShortage) {
+  options_.buffer_bytes_max = 16 << 20;
+  start();
+  Socket& client = connect();
+  heap_reserve::report_shortage();
+  loop_.turns(5);
+  client.send(request({"ECHO", "done", std::string(5 << 20, 'a')}));
+  const uint64_t began_ms = now_ms();
+  ASSERT_TRUE(until([&] { return now_ms() > began_ms + 500; }));
+  EXPECT_EQ(stats_.memory_waits, 1u);
+  EXPECT_EQ(stats_.evicted_clients, 0u);
+}
+
 TEST_F(ClientMemoryTest, AStalledRequestDoesNotDelayEachLargeOne) {
   options_.buffer_bytes_max = 16 << 20;
   start();
