@@ -475,12 +475,16 @@ void diagnose_size_refusals(const MemberStatuses& members, std::vector<Finding>&
 void diagnose_unstored_lists(const MemberStatuses& members, std::vector<Finding>& all) {
   for (const std::string_view name : kEvictionListSettings) {
     std::vector<uint64_t> ids;
+    bool refuses_writes = false;
     for (const MemberStatus* member : members) {
-      if (member->report->unstored_list == name) ids.push_back(member->id);
+      if (member->report->unstored_list != name) continue;
+      ids.push_back(member->id);
+      refuses_writes |= member->report->lacks_memory;
     }
     if (ids.empty()) continue;
     all.push_back(
-        {Severity::kWarning, Rule::kSettings, ids.size() == 1 ? ids[0] : 0,
+        {refuses_writes ? Severity::kError : Severity::kWarning, Rule::kSettings,
+         ids.size() == 1 ? ids[0] : 0,
          fmt::format("{} is configured on {}, but the cluster has never stored it. Such a "
                      "node evicts no keys while it leads, and any other ignores the list.",
                      name, node_names(ids)),
@@ -496,7 +500,7 @@ void diagnose_protected_keys(const NodeReport& leader, uint64_t limit, std::vect
     all.push_back(
         {Severity::kWarning, Rule::kMemory, 0,
          fmt::format("Keys that cannot be evicted use about {} of the {} allowed by "
-                     "maxmemory. When they fill it, writes will be refused.",
+                     "maxmemory. Once they fill it, writes are refused.",
                      human_bytes(leader.protected_bytes), human_bytes(limit)),
          "Look for a growing queue, check maxmemory-evict-only and maxmemory-no-evict, or "
          "increase maxmemory."});
@@ -527,9 +531,13 @@ void diagnose_memory(const ClusterStatus& cluster, const MemberStatuses& members
   }
   if (smallest == nullptr) return;
   const uint64_t limit = smallest->report->memory_max_bytes;
+  bool is_protected = false;
   if (const auto leader = std::ranges::find(members, cluster.leader, &MemberStatus::id);
-      leader != members.end())
-    diagnose_protected_keys(*(*leader)->report, limit, all);
+      leader != members.end()) {
+    const NodeReport& report = *(*leader)->report;
+    diagnose_protected_keys(report, limit, all);
+    is_protected = report.protected_bytes > limit / 10 * 9 || !report.unstored_list.empty();
+  }
   // Recent OOM errors count, too: a large write is refused well before maxmemory is reached.
   const bool refused = std::ranges::any_of(
       members, [](const MemberStatus* member) { return member->report->lacks_memory; });
@@ -538,7 +546,7 @@ void diagnose_memory(const ClusterStatus& cluster, const MemberStatuses& members
       setting == smallest->report->settings.end() ? "noeviction" : setting->second;
   // With an allkeys-* eviction policy, being full is normal. With volatile-*, there may be no key
   // left to evict.
-  const bool has_room = used <= limit / 10 * 9 || policy.starts_with("allkeys-");
+  const bool has_room = used <= limit / 10 * 9 || (policy.starts_with("allkeys-") && !is_protected);
   if (!refused && (has_room || policy != "noeviction")) return;
   const std::string taken =
       fmt::format("The dataset uses {} of the {} allowed by maxmemory on {}", human_bytes(used),
@@ -593,6 +601,7 @@ void compare_members(const ClusterStatus& cluster, std::vector<Finding>& all) {
   }
   diagnose_links(cluster, members, all);
   diagnose_proxies(cluster, members, all);
+  diagnose_unstored_lists(members, all);
   diagnose_memory(cluster, members, all);
   // A finding about memory already names the member with the lowest limit, unless that one is down.
   if (members.size() < cluster.members.size() ||
@@ -601,7 +610,6 @@ void compare_members(const ClusterStatus& cluster, std::vector<Finding>& all) {
   }
   diagnose_unsafe_maxmemory(members, all);
   diagnose_size_refusals(members, all);
-  diagnose_unstored_lists(members, all);
   diagnose_access(members, all);
   diagnose_open_files(members, all);
   compare_clocks(members, all);

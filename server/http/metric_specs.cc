@@ -61,7 +61,7 @@ constexpr MetricSpec kSpecs[] = {
      "Used memory that is not part of the dataset."},
     {"used_memory_dataset", "memory_used_dataset_bytes", kGauge, "Memory used by the dataset."},
     {"used_memory_protected", "memory_protected_bytes", kGauge,
-     "Estimated memory of the keys that cannot be evicted (0 if both eviction lists are empty)."},
+     "Estimated memory of the keys that the eviction lists or a volatile policy protect."},
     {"maxmemory_can_evict", "memory_can_evict", kGauge,
      "1 if evicting keys can make room for writes."},
     {"total_system_memory", "total_system_memory_bytes", kGauge, "Total memory of the machine."},

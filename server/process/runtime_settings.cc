@@ -300,6 +300,17 @@ Result<> RuntimeSettings::reload() {
     return refuse(given->with_location(*conflict) +
                   ". One of these values was set with CONFIG SET");
   }
+  for (const std::string_view name : kEvictionListSettings) {
+    const auto list = given->cluster_wide().find(std::string(name));
+    if (merged.replica.maxmemory == config_.replica.maxmemory ||
+        list == given->cluster_wide().end() ||
+        list->second == replica_->state().settings().text(name))
+      continue;
+    return refuse(
+        fmt::format("the new maxmemory could evict keys that {0} protects only in {1}. "
+                    "First apply that list with CONFIG SET {0}, or update the file",
+                    name, given->file()));
+  }
   if (merged.tls != config_.tls) {
     if (const auto used = certificates_.use(merged.tls); !used) return refuse(used.error().text);
   }

@@ -221,18 +221,18 @@ Execution Dispatcher::set_shared(const CommandSpec& spec, Args args, Args settin
                            "use a separate CONFIG SET command for this setting"),
         &spec);
   }
-  // A lower maxmemory must not evict the keys that the same call is meant to protect.
   if (std::ranges::find_first_of(setting, kEvictionListSettings) != setting.end()) {
     const StateMachine& state = context_.replica.state();
     if (state.cluster_version() < kEvictionListsVersion) return execute(setting);  // which fails
-    if (state.shard().checks_slots()) {
+    // The limit would apply at once, even if the list waits or is lost in a failover.
+    if (state.settings().eviction.policy.keys != EvictionPolicy::Keys::kNone &&
+        has_any_word(own, {"maxmemory"})) {
       return context_.refuse(
-          config_set_failure(own[0],
-                             "in a sharded cluster, per-node settings cannot be combined with an "
-                             "eviction list; set the list first, with a separate command"),
+          config_set_failure("maxmemory",
+                             "it could evict keys before the list protects them; set the list "
+                             "first, with a separate CONFIG SET command"),
           &spec);
     }
-    if (!context_.replica.executor().may_write()) return context_.wait.begin(WaitReason::kWritable);
   }
   if (!context_.replies.drained()) return context_.wait.begin(WaitReason::kDrained);
   const std::string error = change_node_settings(context_.requester.host, context_.client, own);

@@ -92,6 +92,12 @@ Result<std::string> parse_cluster_wide(const std::string& name, std::string_view
   return settings.exact_text(name);
 }
 
+// A second list would silently replace the first, and leave its keys unprotected.
+Result<> check_list_is_new(const GivenSettings::Values& given, const std::string& name) {
+  if (!given.contains(name) || std::ranges::count(kEvictionListSettings, name) == 0) return {};
+  return wrong(name + " is set twice; put all items in one list, separated by spaces");
+}
+
 // One argument of the command line. It is a setting or a flag, or neither if the name is unknown.
 struct Option {
   std::string name;
@@ -240,6 +246,7 @@ Result<> GivenSettings::read_flag(std::span<const TranslatedArguments::Argument>
     command_line_[option.name] = in_dir ? redis_.in_dir(*option.value) : *option.value;
     locations_[option.name] = argument.location;
   } else if (const std::string name = cluster_wide_name(option.name); !name.empty()) {
+    RAFTKV_TRY(check_list_is_new(cluster_wide_, name));
     command_line_[name] = cluster_wide_[name] = RAFTKV_TRY(parse_cluster_wide(name, *option.value));
   } else if (gflags::SetCommandLineOption(option.name.c_str(), option.value->c_str()).empty()) {
     return refused(fmt::format("expected a value of type {}", option.flag->type));
@@ -271,7 +278,9 @@ void GivenSettings::read_file(std::vector<std::string>& errors) {
 Result<> GivenSettings::read_line(const std::string& name, const Line& line) {
   if (const std::string shared = cluster_wide_name(name); !shared.empty()) {
     const std::string value = RAFTKV_TRY(parse_cluster_wide(shared, line.value));
-    if (!command_line_.contains(shared)) cluster_wide_[shared] = value;
+    if (command_line_.contains(shared)) return {};
+    RAFTKV_TRY(check_list_is_new(cluster_wide_, shared));
+    cluster_wide_[shared] = value;
     return {};
   }
   const SettingSpec* const spec = find_setting(name);

@@ -57,12 +57,12 @@ void end_user_exemptions(const std::string& data_dir, std::string_view acl_text)
 
 Result<> DeclaredSettings::start() {
   starts_alone_ = replica_->members().all().size() == 1 && config_.replica.shard == 1;
+  last_index_at_start_ = replica_->consensus().status().last;
   guard_evictions();
   if (!starts_alone_) {
     warn_about_stored_users();
     return {};
   }
-  last_index_at_start_ = replica_->consensus().status().last;
   RAFTKV_TRY(read_users());
   for (const auto& [name, value] : config_.given.cluster_wide()) declared_.insert(name);
   Names all = declared_;
@@ -205,7 +205,11 @@ std::string_view DeclaredSettings::unstored_list() const {
 void DeclaredSettings::guard_evictions() {
   const bool is_pending = !executed_at_ && !is_sharded() &&
                           (starts_alone_ || !replica_->state().has_committed_writes());
-  replica_->executor().evictions().suspend(is_pending || !unstored_list().empty());
+  const bool lacks_list = !unstored_list().empty();
+  replica_->executor().evictions().suspend(is_pending || lacks_list);
+  // In a rolling restart with a new list and a lower maxmemory, the leader does not have either
+  // yet.
+  replica_->memory().limits().withhold_own(lacks_list && last_index_at_start_ != 0);
 }
 
 bool DeclaredSettings::apply() {

@@ -20,8 +20,6 @@ constexpr size_t kExcessKeysAtOnce = 1000;
 // all keys finds nothing to evict, the data grows by no more than a byte per key.
 constexpr uint64_t kSearchNsPerByte = 100;
 constexpr uint64_t kSearchNsMin = 250'000;
-// For a write that fails unless the search succeeds: enough for over 100,000 keys.
-constexpr uint64_t kLastSearchNs = 15'000'000;
 constexpr uint64_t kBackgroundSearchNs = 2'000'000;
 
 const CommandSpec& evict_command() {
@@ -111,10 +109,12 @@ void Evictions::make_room(Item& item, size_t used_before) {
   if (const size_t added = memory_.used() - used_before; added <= most) {
     size_t target = std::max<size_t>(memory_.limits().smallest(), used_before);
     target += expire(item, target, SIZE_MAX);
-    evictor_.allow_search(memory_.used() > most ? kLastSearchNs
-                                                : std::clamp(added * kSearchNsPerByte, kSearchNsMin,
-                                                             kSearchNsPerTurn));
+    const uint64_t search_ns = std::max(added * kSearchNsPerByte, kSearchNsMin);
+    evictor_.allow_search(std::min(search_ns, kSearchNsPerTurn));
     if (has_candidates()) evicted = evict(item, target, SIZE_MAX, keys_in_records(item.records()));
+    // A small write does not fail only because the search is unfinished. Later turns continue it.
+    if (search_ns <= kSearchNsPerTurn && evictor_.is_out_of_time() && has_enough_candidates())
+      return;
   }
   if (memory_.used() <= std::max(most, used_before)) return;
   // Consumers need memory for their pending lists, or they could not relieve a change stream.
@@ -131,9 +131,9 @@ void Evictions::make_room(Item& item, size_t used_before) {
 void Evictions::limit_import(Item& item, size_t used_before) {
   const size_t limit = memory_.limits().smallest();
   if (limit == 0 || memory_.used() <= std::max(limit / 10 * 9, used_before)) return;
-  evictor_.allow_search(kLastSearchNs);
+  evictor_.allow_search(kSearchNsPerTurn);
   if (memory_.protection().bytes() <= limit / 10 * 9 && has_candidates() &&
-      evictor_.choose(item.clock().now))
+      (evictor_.choose(item.clock().now) || evictor_.is_out_of_time()))
     return;
   item.stop(
       "OOM the imported slots would use more than 90% of this shard's maxmemory; increase "

@@ -202,9 +202,10 @@ void Evictor::sample_keys(uint32_t database, data::TimeMs now) {
   if (found == 0 && !lists_.empty()) history.skipped_until_round = round_ + kSkippedRounds;
 }
 
-// Adds candidates to the pool until it has a sample's worth, or the time is up.
+// Completes the sample of this choice, unless the time is up. Without fresh candidates, the pool
+// would be drained down to its most valuable key.
 void Evictor::sweep(data::TimeMs now) {
-  const size_t wanted = std::min<size_t>(state_.settings().eviction.samples, kPoolMax);
+  const size_t wanted = std::min<size_t>(state_.settings().eviction.samples, kSamplesMax);
   const auto includes = [&](uint32_t database) {
     return std::ranges::binary_search(databases_, database);
   };
@@ -214,7 +215,7 @@ void Evictor::sweep(data::TimeMs now) {
     if (!is_spared({database, data::key_of(entry)})) add_to_pool(database, entry, now);
   };
   // The first pass may have begun earlier, so only the second is sure to see every key.
-  for (int passes = 0; passes < 2 && pool_.size() < wanted && !is_out_of_time();) {
+  for (int passes = 0; passes < 2 && fresh_candidates_ < wanted && !is_out_of_time();) {
     if (!sweep_.step(state_.databases(), includes, visit)) continue;
     supply_ = std::exchange(found_bytes_, 0);
     ++passes;
@@ -222,6 +223,7 @@ void Evictor::sweep(data::TimeMs now) {
 }
 
 Evictor::Score Evictor::add_to_pool(uint32_t database, const data::Entry& entry, data::TimeMs now) {
+  ++fresh_candidates_;
   Score score = score_of(entry, now);
   // Otherwise a key's position in its bucket would decide.
   if (pool_policy_.order == Order::kRandom) score -= static_cast<uint32_t>(random_.next());
@@ -262,6 +264,7 @@ std::optional<DatabaseKey> Evictor::choose(data::TimeMs now, std::span<const Dat
     lists_ = state_.settings().eviction.lists;
   }
   spared_ = spared;
+  fresh_candidates_ = 0;
   blocked_rules_.clear();
   for (size_t index = 0; index < state_.change_rules().size(); ++index) {
     const ChangeRule& rule = state_.change_rules().at(index);
@@ -280,10 +283,11 @@ std::optional<DatabaseKey> Evictor::choose(data::TimeMs now, std::span<const Dat
       sample_next_database(now);
     } else {
       sample_promising_databases(now);
+      if (!lists_.empty()) sweep(now);
     }
     if (auto choice = take_best(now)) return choice;
   }
-  if (!lists_.empty()) sweep(now);
+  if (is_random && !lists_.empty()) sweep(now);
   return take_best(now);
 }
 

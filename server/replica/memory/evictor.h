@@ -1,8 +1,9 @@
 // Chooses the keys to evict when memory is short. As in Redis, it samples random keys of each
 // database, evicts the best candidate (approximated LRU or LFU), and pools the runners-up.
 //
-// The eviction lists may protect so many keys that samples find no candidate. The evictor then
-// sweeps through all keys, for as long as its caller allows, and continues there at the next call.
+// The eviction lists may protect so many keys that samples find too few candidates. The evictor
+// then sweeps through all keys, for as long as its caller allows, and continues there at the next
+// call.
 //
 // Only the leader chooses. Its choice goes into the log (RAFT.EVICT), so that all replicas delete
 // the same keys.
@@ -91,6 +92,7 @@ class Evictor {
   uint64_t search_ns_max_ = UINT64_MAX;
 
   // Valid during choose().
+  size_t fresh_candidates_ = 0;
   std::vector<uint32_t> databases_;  // that have evictable keys
   std::span<const DatabaseKey> spared_;
   std::vector<const ChangeRule*> blocked_rules_;  // that report evictions

@@ -13,10 +13,10 @@ namespace raftkv::server {
 
 class KeySweep {
  public:
-  // Calls visit(database, entry) for a few dozen keys. A pass covers the databases for which
+  // Calls visit(database, entry) for about two dozen keys. A pass covers the databases for which
   // includes(database) was true at its start. Returns true at the end of a pass.
   bool step(const data::Databases& databases, auto includes, auto visit) {
-    constexpr size_t kKeysPerStep = 64;
+    constexpr size_t kKeysPerStep = 24;
     if (remaining_.empty()) {
       databases.for_each([&](uint32_t number, const data::Keyspace& keyspace) {
         if (keyspace.size() != 0 && includes(number)) remaining_.push_back(number);

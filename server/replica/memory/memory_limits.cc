@@ -76,6 +76,7 @@ std::optional<MemoryLimits::Reduction> MemoryLimits::take_changed_reduction() {
 
 std::optional<std::string> MemoryLimits::take_due_message(raft::MonotonicUs now,
                                                           raft::NodeId leader) {
+  if (withheld_) return std::nullopt;
   const bool new_leader = std::exchange(leader_, leader) != leader && leader != 0;
   if (!changed_ && !new_leader && now < resend_at_us_) return std::nullopt;
   changed_ = false;

@@ -30,6 +30,8 @@ class MemoryLimits {
 
   uint64_t own() const { return own_; }
   void set_own(uint64_t bytes);
+  // While this is set, take_due_message() returns nothing, and the others keep what they know.
+  void withhold_own(bool withheld) { withheld_ = withheld; }
   void learn(raft::NodeId member, uint64_t bytes);
   void learn_size(raft::NodeId member, uint64_t memory);
   // Forgets the limits of nodes that are not members any more, and schedules a broadcast for new
@@ -69,6 +71,7 @@ class MemoryLimits {
   uint64_t own_;
   uint64_t memory_;
   bool changed_ = true;
+  bool withheld_ = false;
   raft::NodeId leader_ = 0;
   raft::MonotonicUs resend_at_us_ = 0;
   std::map<raft::NodeId, uint64_t> others_;

@@ -7,19 +7,24 @@ namespace raftkv::server {
 bool ProtectionSurvey::advance(raft::MonotonicUs now_us) {
   constexpr uint64_t kIntervalUs = 100'000;
   constexpr size_t kSliceNs = 1'000'000;
-  if (lists_ != state_.settings().eviction.lists) restart();
-  if (lists_.empty() || now_us < next_slice_us_) return false;
+  const EvictionSettings& settings = state_.settings().eviction;
+  const bool is_volatile = settings.policy.keys == EvictionPolicy::Keys::kVolatile;
+  if (std::exchange(is_volatile_, is_volatile) != is_volatile || lists_ != settings.lists)
+    restart();
+  if ((lists_.empty() && !is_volatile) || now_us < next_slice_us_) return false;
   if (last_pass_index_ == state_.applied_index()) return false;  // nothing has changed
-  next_slice_us_ = now_us + kIntervalUs;
   if (pass_index_ == 0) pass_index_ = state_.applied_index();
   size_t spent_ns = 0;
   const auto all = [](uint32_t) { return true; };
   const auto visit = [&](uint32_t database, const data::Entry& entry) {
     spent_ns += examine(database, entry);
   };
-  while (!sweep_.step(state_.databases(), all, visit)) {
-    if (spent_ns >= kSliceNs) return false;
-  }
+  bool is_complete = false;
+  while (!is_complete && spent_ns < kSliceNs)
+    is_complete = sweep_.step(state_.databases(), all, visit);
+  // Long names can make a slice overrun.
+  next_slice_us_ = now_us + kIntervalUs * std::max<size_t>(spent_ns / kSliceNs, 1);
+  if (!is_complete) return false;
   last_pass_index_ = std::exchange(pass_index_, 0);
   last_bytes_ = std::exchange(bytes_, 0);
   unmatched_text_.clear();

@@ -1,6 +1,6 @@
-// Measures the keys that the eviction lists protect, by a slow background scan. A random sample
-// would miss a single queue that fills the memory, or a few locks among a million cache entries.
-// Main thread only.
+// Measures the keys that the eviction lists or a volatile policy protect, by a slow background
+// scan. A random sample would miss a single queue that fills the memory, or a few locks among a
+// million cache entries. Main thread only.
 #pragma once
 
 #include <algorithm>
@@ -18,12 +18,11 @@ class ProtectionSurvey {
   // `state` must outlive the survey.
   explicit ProtectionSurvey(const StateMachine& state) : state_(state) {}
 
-  // Call this in each turn, between items. It scans about 100,000 keys a second, and nothing while
-  // the lists are empty. Returns true if it has just completed a pass that saw evictable keys.
+  // Call this in each turn, between items. It scans about 100,000 keys a second, and nothing if
+  // no key can be protected. Returns true if it has just completed a pass that saw evictable keys.
   bool advance(raft::MonotonicUs now_us);
 
-  // The bytes of the keys that the lists or a volatile policy protect, as of the last pass. During
-  // the first pass, a lower bound. 0 while the lists are empty.
+  // The bytes of the protected keys, as of the last pass. During the first pass, a lower bound.
   size_t bytes() const {
     return std::min(std::max(last_bytes_, bytes_), state_.databases().live_memory());
   }
@@ -37,6 +36,7 @@ class ProtectionSurvey {
 
   const StateMachine& state_;
   EvictionLists lists_;
+  bool is_volatile_ = false;                          // the policy
   std::vector<const EvictionList::Item*> unmatched_;  // in lists_
   std::string unmatched_text_;
   KeySweep sweep_;

@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import signal
 import tempfile
 import threading
 import time
@@ -69,6 +70,21 @@ class InACluster(unittest.TestCase):
                 self.assertEqual(overflow(client), 0)
                 until(lambda: "never stored" not in doctor(cluster), 20, "the finding is gone")
 
+    def test_a_rolling_restart_with_a_new_list_and_a_lower_limit_evicts_nothing(self):
+        with Cluster(3, CACHE) as cluster, cluster.wait_leader().connect() as client:
+            until(lambda: client.call("CONFIG", "GET", "maxmemory-policy")[1] == b"allkeys-lru", 10, "the policy is stored")
+            add_protected_keys(client, PAGE)
+            overflow(client, 200)
+            follower = cluster.followers()[0]
+            follower.terminate()
+            follower.flags += ["--maxmemory=3mb", f"--maxmemory-evict-only={EVICT_ONLY}", "--maxmemory-no-evict=*/cache:session:*"]
+            follower.start()
+            until(lambda: "never stored" in doctor(cluster), 20, "the doctor says what to do")
+            self.assertEqual(client.call("DBSIZE"), 300)
+            self.assertEqual(client.call("CONFIG", "SET", *LISTS), "OK")
+            until(lambda: client.call("DBSIZE") < 160, 30, "the cache has shrunk")
+            self.assertEqual(client.call("EXISTS", *PROTECTED), len(PROTECTED))
+
     def test_a_restored_snapshot_brings_its_lists(self):
         with tempfile.NamedTemporaryFile() as dump:
             with Cluster(1, CACHE) as cluster, cluster.wait_leader().connect() as client:
@@ -90,14 +106,20 @@ class OnOneNode(unittest.TestCase):
                 add_protected_keys(client, PAGE)
                 overflow(client, 100)
             cluster.kill_all()
-            cluster.flags += ["--maxmemory=2500kb", "--maxmemory-no-evict=0/lock:* 0/cache:session:*"]
+            cluster.flags[len(CACHE):] = ["--maxmemory=2500kb", "--maxmemory-no-evict=0/lock:* 0/cache:session:*"]
             cluster.start()
             until(lambda: cluster.call("DBSIZE") < 150, 30, "the cache has shrunk")
             self.assertEqual(cluster.call("EXISTS", *PROTECTED), len(PROTECTED))
 
     def test_a_refused_list_changes_nothing(self):
-        for flags, value, reason in ([], "lock:*", "expected DATABASE/PATTERN"), (["--max_cluster_version=4"], "0/lock:*", "upgrade finish"):
+        cases = [
+            ([], "lock:*", "expected DATABASE/PATTERN"),
+            (["--max_cluster_version=4"], "0/lock:*", "upgrade finish"),
+            (["--maxmemory-policy=volatile-lru"], "0/lock:*", "set the list first"),
+        ]
+        for flags, value, reason in cases:
             with self.subTest(reason), Cluster(1, ["--maxmemory=8mb", *flags]) as cluster:
+                self.assertEqual(cluster.call("SET", "lock", "owner"), "OK")
                 before = cluster.call("CONFIG", "GET", "maxmemory*")
                 reply = cluster.call("CONFIG", "SET", "maxmemory", "1mb", "maxmemory-policy", "allkeys-lru", "maxmemory-no-evict", value)
                 self.assertIsInstance(reply, ErrorReply)
@@ -116,6 +138,8 @@ class OnOneNode(unittest.TestCase):
             until(lambda: "Keys that cannot be evicted use about" in doctor(cluster), 20, "the queue is reported")
             self.assertEqual(overflow(client, 100), 0)
             self.assertGreater(int(cluster.nodes[0].info("memory")["used_memory_protected"]), 350 * len(PAGE))
+            until(lambda: isinstance(client.call("RPUSH", "queue", *[PAGE] * 10), ErrorReply), 20, "the queue has filled the memory")
+            until(lambda: "writes that need more memory are refused" in doctor(cluster), 20, "the doctor reports the refusals")
 
     @pytest.mark.timing
     def test_the_search_among_millions_of_protected_keys_stalls_nobody(self):
@@ -147,7 +171,7 @@ class OnOneNode(unittest.TestCase):
 
 
 @pytest.mark.own_network
-class AfterReplacingRedis(InFolder):
+class WithAConfigurationFile(InFolder):
     def test_a_new_import_keeps_the_lists(self):
         self.write("redis.conf", "maxmemory 8mb", "maxmemory-policy allkeys-lru")
         with self.running("redis.conf"):
@@ -166,6 +190,23 @@ class AfterReplacingRedis(InFolder):
                 self.assertEqual((setting(LISTS[0]), setting(LISTS[2])), LISTS[1::2])
                 self.assertEqual(overflow(client), 0)
                 self.assertEqual(client.call("EXISTS", *PROTECTED), len(PROTECTED))
+
+    def test_a_second_list_is_refused_instead_of_replacing_the_first(self):
+        self.write("redis.conf", "maxmemory-no-evict 0/lock:*", "maxmemory-no-evict 0/job:*")
+        self.write("raftkv.conf", "maxmemory-no-evict = 0/lock:*", "maxmemory_no_evict = 0/job:*")
+        for argument in "redis.conf", "--config=raftkv.conf":
+            self.assertIn("maxmemory-no-evict is set twice", self.refusal(argument))
+
+    def test_a_reload_does_not_lower_the_limit_ahead_of_a_list(self):
+        self.write("raftkv.conf", "maxmemory = 8mb", "maxmemory-policy = allkeys-lru")
+        with self.running("--config=raftkv.conf") as node:
+            self.write("raftkv.conf", "maxmemory = 1mb", "maxmemory-policy = allkeys-lru", "maxmemory-no-evict = 0/lock:*")
+            node.send_signal(signal.SIGHUP)
+            until(lambda: "CONFIG SET maxmemory-no-evict" in node.log(), 10, "the reload is refused")
+            self.assertEqual(setting("maxmemory"), str(8 << 20))
+            self.assertEqual(call("CONFIG", "SET", "maxmemory-no-evict", "0/lock:*"), "OK")
+            node.send_signal(signal.SIGHUP)
+            until(lambda: setting("maxmemory") == str(1 << 20), 10, "the limit is lowered")
 
     def test_config_rewrite_keeps_a_list_that_could_not_be_stored(self):
         self.write("raftkv.conf", "max_cluster_version = 4", "data_dir = data", "maxmemory-no-evict = 0/lock:* 1/*")

@@ -187,10 +187,24 @@ TEST_F(ProtectedKeys, DoNotHideOneEvictableKeyInTenThousand) {
 
 TEST_F(ProtectedKeys, DoNotFailASmallWriteFarAboveALoweredLimit) {
   configure("allkeys-lru", "maxmemory-evict-only 0/page*");
-  repeat(200'000, "SET lock{} owner");
   repeat(20, "SETRANGE page{} 500000 x");
+  client.call("SELECT 1");
+  configure("allkeys-lru", "maxmemory-evict-only */page*");
+  repeat(300'000, "SET lock{} owner");
   set_limit(used() * 6 / 10);
   EXPECT_EQ(repeat(3, "SET job{} payload"), 0);
+}
+
+TEST_F(ProtectedKeys, DoNotMakeEvictionTakeTheHotKeysOfASmallCache) {
+  configure("allkeys-lru", "maxmemory-evict-only 0/page*");
+  repeat(100'000, "SET lock{} owner");
+  const std::string page(1000, 'p');
+  repeat(900, "SET page:cold{} " + page);
+  node.pass_ms(5000);
+  repeat(100, "SET page:hot{} " + page);
+  set_limit(used());
+  repeat(400, "SET page:new{} " + page);
+  EXPECT_GE(count_keys("page:hot"), 98u);
 }
 
 TEST_F(ProtectedKeys, AreSearchedInSlicesBetweenWhichWritesWait) {
@@ -253,6 +267,13 @@ TEST_F(ProtectedKeys, AreMeasuredEvenIfTheyAreFew) {
   finish_survey();
   EXPECT_NEAR(survey.bytes(), 5'000'000, 1'500'000);
   EXPECT_EQ(survey.unmatched_items(), "");
+}
+
+TEST_F(ProtectedKeys, IncludeThoseWithoutATtlUnderAVolatilePolicy) {
+  configure("volatile-lru", "");
+  client.call("SETRANGE queue 5000000 x");
+  finish_survey();
+  EXPECT_GE(node.replica().memory().protection().bytes(), 5'000'000u);
 }
 
 TEST_F(ProtectedKeys, AreAllKeysWhileEvictionIsSuspended) {
