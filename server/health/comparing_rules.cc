@@ -472,25 +472,34 @@ void diagnose_size_refusals(const MemberStatuses& members, std::vector<Finding>&
   }
 }
 
-void diagnose_unstored_lists(const MemberStatuses& members, std::vector<Finding>& all) {
-  for (const std::string_view name : kEvictionListSettings) {
-    std::vector<uint64_t> ids;
-    bool refuses_writes = false;
-    for (const MemberStatus* member : members) {
-      if (member->report->unstored_list != name) continue;
-      ids.push_back(member->id);
-      refuses_writes |= member->report->lacks_memory;
-    }
-    if (ids.empty()) continue;
+void diagnose_configured_lists(const ClusterStatus& cluster, const MemberStatuses& members,
+                               std::vector<Finding>& all) {
+  std::map<std::string, std::vector<uint64_t>> unstored, differing;  // by the names of the lists
+  bool refuses_writes = false;
+  for (const MemberStatus* member : members) {
+    const NodeReport& report = *member->report;
+    if (!report.unstored_lists.empty()) unstored[report.unstored_lists].push_back(member->id);
+    if (!report.differing_lists.empty()) differing[report.differing_lists].push_back(member->id);
+    refuses_writes |= report.lacks_memory;
+  }
+  const bool needs_upgrade = cluster.versions.cluster < kEvictionListsVersion;
+  for (const auto& [names, ids] : unstored) {
     all.push_back(
-        {refuses_writes ? Severity::kError : Severity::kWarning, Rule::kSettings,
-         ids.size() == 1 ? ids[0] : 0,
-         fmt::format("{} is configured on {}, but the cluster has never stored it. Such a "
-                     "node evicts no keys while it leads, and any other ignores the list.",
-                     name, node_names(ids)),
-         fmt::format("Run 'raftkv-cli upgrade finish' if an upgrade is unfinished. Then "
-                     "send CONFIG SET {} with the configured list to the leader.",
-                     name)});
+        {refuses_writes ? Severity::kError : Severity::kWarning, Rule::kSettings, 0,
+         fmt::format("The configuration of {} sets {}, which the cluster has never "
+                     "stored. A leader with this configuration evicts no keys, and any "
+                     "other leader may evict the listed keys.",
+                     node_names(ids), names),
+         fmt::format("{} the leader a CONFIG SET with the configured {}.",
+                     needs_upgrade ? "Run 'raftkv-cli upgrade finish', then send" : "Send",
+                     names)});
+  }
+  for (const auto& [names, ids] : differing) {
+    all.push_back({Severity::kNote, Rule::kSettings, 0,
+                   fmt::format("The configuration of {} differs from the cluster's {}. Only the "
+                               "cluster's values protect keys.",
+                               node_names(ids), names),
+                   "Change the cluster with CONFIG SET, or update the configuration."});
   }
 }
 
@@ -507,12 +516,11 @@ void diagnose_protected_keys(const NodeReport& leader, uint64_t limit, std::vect
   }
   if (leader.unmatched_items.empty() || leader.keys == 0u) return;
   // In a cluster that is still filling up, the keys may be yet to come.
-  all.push_back({leader.memory_bytes > limit / 2 ? Severity::kWarning : Severity::kNote,
-                 Rule::kSettings, 0,
-                 fmt::format("No key seems to match these items of the eviction lists: {}",
-                             leader.unmatched_items),
-                 "Compare the items with the output of SCAN, including the database number and any "
-                 "prefix that the client adds. Short-lived keys may have been missed."});
+  all.push_back(
+      {leader.memory_bytes > limit / 2 ? Severity::kWarning : Severity::kNote, Rule::kSettings, 0,
+       fmt::format("No key seems to match '{}' in the eviction lists.", leader.unmatched_items),
+       "Compare the items with the output of SCAN, including the database number and any "
+       "prefix that the client adds. Short-lived keys may have been missed."});
 }
 
 // Warns if the dataset is near maxmemory. The smallest value of all members applies, because each
@@ -536,7 +544,7 @@ void diagnose_memory(const ClusterStatus& cluster, const MemberStatuses& members
       leader != members.end()) {
     const NodeReport& report = *(*leader)->report;
     diagnose_protected_keys(report, limit, all);
-    is_protected = report.protected_bytes > limit / 10 * 9 || !report.unstored_list.empty();
+    is_protected = report.protected_bytes > limit / 10 * 9 || !report.unstored_lists.empty();
   }
   // Recent OOM errors count, too: a large write is refused well before maxmemory is reached.
   const bool refused = std::ranges::any_of(
@@ -601,7 +609,7 @@ void compare_members(const ClusterStatus& cluster, std::vector<Finding>& all) {
   }
   diagnose_links(cluster, members, all);
   diagnose_proxies(cluster, members, all);
-  diagnose_unstored_lists(members, all);
+  diagnose_configured_lists(cluster, members, all);
   diagnose_memory(cluster, members, all);
   // A finding about memory already names the member with the lowest limit, unless that one is down.
   if (members.size() < cluster.members.size() ||

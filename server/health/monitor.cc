@@ -250,7 +250,8 @@ void HealthMonitor::measure_cache(NodeReport& report) {
     report.evicted_idle_s = (evicted_idle_s_ - idle_s_before) / (evictions_ - evictions_before);
   report.protected_bytes = memory.protected_bytes;
   report.unmatched_items = memory.unmatched_items;
-  report.unstored_list = process_.unstored_list;
+  report.unstored_lists = process_.unstored_lists;
+  report.differing_lists = process_.differing_lists;
 }
 
 // The growth of a counter per second since the last measurement, at which it was `previous`.

@@ -61,7 +61,8 @@ enum NodeReportTag : uint8_t {
   kConnectionsRejected,
   kEvictedClients,
   kUnmatchedItems,
-  kUnstoredList,
+  kUnstoredLists,
+  kDifferingLists,
 };
 
 // Their tags follow kFirstNumberTag, in this order. Add new ones at the end.
@@ -277,7 +278,8 @@ std::string encode_node_report(const NodeReport& report) {
   if (report.evicted_clients != 0) put_field(message, kEvictedClients, report.evicted_clients);
   if (!report.unmatched_items.empty())
     put_field(message, kUnmatchedItems, truncate_report_text(report.unmatched_items));
-  if (!report.unstored_list.empty()) put_field(message, kUnstoredList, report.unstored_list);
+  if (!report.unstored_lists.empty()) put_field(message, kUnstoredLists, report.unstored_lists);
+  if (!report.differing_lists.empty()) put_field(message, kDifferingLists, report.differing_lists);
   uint8_t tag = kFirstNumberTag;
   for (const auto number : kReportNumbers) {
     if (tag < kFirstOptionalNumberTag || report.*number != 0)
@@ -349,7 +351,8 @@ std::optional<NodeReport> decode_node_report(std::string_view message) {
   fields->get(kDataDir, kTextMax, report.data_dir);
   fields->get(kDiskContents, kTextMax, report.disk_contents);
   fields->get(kUnmatchedItems, kTextMax, report.unmatched_items);
-  fields->get(kUnstoredList, kTextMax, report.unstored_list);
+  fields->get(kUnstoredLists, kTextMax, report.unstored_lists);
+  fields->get(kDifferingLists, kTextMax, report.differing_lists);
   std::string settings;
   fields->get(kSettings, kSettingsBytesMax, settings);
   report.settings = decode_settings(settings);

@@ -112,7 +112,8 @@ struct NodeReport {
   uint64_t evicted_idle_s = 0;
   uint64_t protected_bytes = 0;  // these two: see ProtectionSurvey
   std::string unmatched_items{};
-  std::string unstored_list{};  // ProcessStatus::unstored_list
+  std::string unstored_lists{};  // these two: see ProcessStatus
+  std::string differing_lists{};
 
   friend bool operator==(const NodeReport&, const NodeReport&) = default;
 };

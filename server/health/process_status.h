@@ -74,7 +74,10 @@ struct ProcessStatus {
   PeerError proxy_error{};               // StandalonePort::proxy_error()
   std::string replica_problem{};         // ReplicationFeed::problem()
   std::string reload_error{};            // why the last SIGHUP was refused; empty: it was not
-  std::string unstored_list{};  // an eviction list that is configured, but was never stored
+  // The names of the configured eviction lists that the cluster has never stored, and of those that
+  // it has stored with another value.
+  std::string unstored_lists{};
+  std::string differing_lists{};
   CpuTimes cpu{};
   std::string log_problem{};  // check_log_output()
   TlsStatus tls{};

@@ -322,7 +322,8 @@ TEST(PeerMessages, StatisticsOfACache) {
   report.evicted_idle_s = 4;
   report.protected_bytes = 5;
   report.unmatched_items = "0/lock:*";
-  report.unstored_list = "maxmemory-no-evict";
+  report.unstored_lists = "maxmemory-no-evict";
+  report.differing_lists = "maxmemory-evict-only";
   expect_frozen("node report of a cache", report, encode_node_report, decode_node_report, 4);
 }
 

@@ -30,6 +30,7 @@ Result<EvictionList::Item> parse_list_item(std::string_view text) {
   const auto invalid = [text](std::string_view reason) {
     return std::unexpected(fmt::format("invalid item '{}': {}", text, reason));
   };
+  if (text.starts_with('"') || text.starts_with('\'')) return invalid("omit the quotes");
   const size_t slash = text.find('/');
   if (slash == text.npos || slash + 1 == text.size())
     return invalid("expected DATABASE/PATTERN, such as 0/cache:* or */lock:*");

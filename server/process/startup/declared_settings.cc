@@ -4,6 +4,7 @@
 #include <fmt/ranges.h>
 #include <glog/logging.h>
 
+#include <algorithm>
 #include <fstream>
 #include <utility>
 
@@ -191,21 +192,18 @@ bool DeclaredSettings::is_sharded() const {
   return config_.replica.shard != 1 || replica_->state().shard().checks_slots();
 }
 
-// Returns the name of such a list, or "".
-std::string_view DeclaredSettings::unstored_list() const {
+bool DeclaredSettings::is_unstored_list(std::string_view name, std::string_view value) const {
   const EvictionLists& stored = replica_->state().settings().eviction.lists;
-  for (const auto& [name, value] : config_.given.cluster_wide()) {
-    if (value.empty()) continue;
-    if (name == kEvictOnlySetting && stored.evict_only == nullptr) return kEvictOnlySetting;
-    if (name == kNoEvictSetting && stored.no_evict == nullptr) return kNoEvictSetting;
-  }
-  return {};
+  return !value.empty() && ((name == kEvictOnlySetting && stored.evict_only == nullptr) ||
+                            (name == kNoEvictSetting && stored.no_evict == nullptr));
 }
 
 void DeclaredSettings::guard_evictions() {
   const bool is_pending = !executed_at_ && !is_sharded() &&
                           (starts_alone_ || !replica_->state().has_committed_writes());
-  const bool lacks_list = !unstored_list().empty();
+  const bool lacks_list = std::ranges::any_of(
+      config_.given.cluster_wide(),
+      [this](const auto& each) { return is_unstored_list(each.first, each.second); });
   replica_->executor().evictions().suspend(is_pending || lacks_list);
   // In a rolling restart with a new list and a lower maxmemory, the leader does not have either
   // yet.
@@ -284,11 +282,16 @@ void DeclaredSettings::report_differences() {
   if (config_.replica.shard == 1 ? !state.has_committed_writes() : !state.shard().shares_state()) {
     return;
   }
-  process_.unstored_list = unstored_list();
+  process_.unstored_lists = process_.differing_lists = "";
   std::string text;
   for (const auto& [name, value] : config_.given.cluster_wide()) {
     if (state.settings().exact_text(name) == value || state.settings().text(name) == value)
       continue;
+    if (std::ranges::count(kEvictionListSettings, name) != 0) {
+      std::string& names =
+          is_unstored_list(name, value) ? process_.unstored_lists : process_.differing_lists;
+      names += (names.empty() ? "" : " and ") + name;
+    }
     text += fmt::format("This node is configured with {} '{}', but the cluster uses '{}'. ", name,
                         value, state.settings().exact_text(name));
   }

@@ -54,7 +54,7 @@ class DeclaredSettings {
   bool is_deleted(const std::string& user) const;
   void record_exempt_users() const;
   bool is_sharded() const;
-  std::string_view unstored_list() const;
+  bool is_unstored_list(std::string_view name, std::string_view value) const;
   void guard_evictions();
   bool store_declarations();
   Command plan_settings() const;

@@ -17,10 +17,11 @@ constexpr std::string_view kTooMuchDataError =
 constexpr size_t kExcessKeysAtOnce = 1000;
 
 // A write may examine about one protected key for each byte that it adds. So while a sweep through
-// all keys finds nothing to evict, the data grows by no more than a byte per key.
+// all keys finds nothing to evict, the data grows by only a few bytes per key.
 constexpr uint64_t kSearchNsPerByte = 100;
 constexpr uint64_t kSearchNsMin = 250'000;
-constexpr uint64_t kBackgroundSearchNs = 2'000'000;
+constexpr uint64_t kBackgroundSearchNs = 1'000'000;
+constexpr size_t kSmallWriteBytes = size_t{64} << 10;
 
 const CommandSpec& evict_command() {
   static const CommandSpec& spec = *CommandTable::instance().find(kEvictCommand);
@@ -109,12 +110,10 @@ void Evictions::make_room(Item& item, size_t used_before) {
   if (const size_t added = memory_.used() - used_before; added <= most) {
     size_t target = std::max<size_t>(memory_.limits().smallest(), used_before);
     target += expire(item, target, SIZE_MAX);
-    const uint64_t search_ns = std::max(added * kSearchNsPerByte, kSearchNsMin);
-    evictor_.allow_search(std::min(search_ns, kSearchNsPerTurn));
+    evictor_.allow_search(std::clamp(added * kSearchNsPerByte, kSearchNsMin, kSearchNsPerTurn));
     if (has_candidates()) evicted = evict(item, target, SIZE_MAX, keys_in_records(item.records()));
     // A small write does not fail only because the search is unfinished. Later turns continue it.
-    if (search_ns <= kSearchNsPerTurn && evictor_.is_out_of_time() && has_enough_candidates())
-      return;
+    if (added <= kSmallWriteBytes && evictor_.is_out_of_time() && has_enough_candidates()) return;
   }
   if (memory_.used() <= std::max(most, used_before)) return;
   // Consumers need memory for their pending lists, or they could not relieve a change stream.

@@ -42,7 +42,7 @@ class Evictions {
   void end_turn(bool leads, bool idle, raft::MonotonicUs now_us);
 
  private:
-  static constexpr uint64_t kSearchNsPerTurn = 5'000'000;
+  static constexpr uint64_t kSearchNsPerTurn = 2'000'000;
 
   void revise_supply(const Item& item, size_t used_before);
   // Deletes up to `steps_max` expired keys and fields, until at most `target` bytes are used. They

@@ -64,11 +64,11 @@ class InACluster(unittest.TestCase):
             with cluster.wait_leader(30).connect() as client:
                 self.assertGreater(overflow(client), 0)
                 self.assertEqual(client.call("EXISTS", *PROTECTED), len(PROTECTED))
-                until(lambda: "CONFIG SET maxmemory-evict-only" in doctor(cluster), 20, "the doctor says what to do")
+                until(lambda: "CONFIG SET with the configured maxmemory-evict-only" in doctor(cluster), 20, "the doctor says what to do")
                 # A list that was stored has precedence, even if it is empty.
                 self.assertEqual(client.call("CONFIG", "SET", "maxmemory-evict-only", ""), "OK")
                 self.assertEqual(overflow(client), 0)
-                until(lambda: "never stored" not in doctor(cluster), 20, "the finding is gone")
+                until(lambda: "differs from the cluster's maxmemory-evict-only" in doctor(cluster), 20, "the doctor notes the difference")
 
     def test_a_rolling_restart_with_a_new_list_and_a_lower_limit_evicts_nothing(self):
         with Cluster(3, CACHE) as cluster, cluster.wait_leader().connect() as client:
@@ -79,7 +79,7 @@ class InACluster(unittest.TestCase):
             follower.terminate()
             follower.flags += ["--maxmemory=3mb", f"--maxmemory-evict-only={EVICT_ONLY}", "--maxmemory-no-evict=*/cache:session:*"]
             follower.start()
-            until(lambda: "never stored" in doctor(cluster), 20, "the doctor says what to do")
+            until(lambda: "configured maxmemory-evict-only and maxmemory-no-evict" in doctor(cluster), 20, "the doctor says what to do")
             self.assertEqual(client.call("DBSIZE"), 300)
             self.assertEqual(client.call("CONFIG", "SET", *LISTS), "OK")
             until(lambda: client.call("DBSIZE") < 160, 30, "the cache has shrunk")
@@ -131,7 +131,7 @@ class OnOneNode(unittest.TestCase):
             client.call("SET", "session:1", "user")
             client.call("RPUSH", "queue", *[PAGE] * 100)
             self.assertEqual(overflow(client), 0)
-            until(lambda: "eviction lists: 0/sesion:*" in doctor(cluster), 20, "the misspelled item is reported")
+            until(lambda: "match '0/sesion:*' in" in doctor(cluster), 20, "the misspelled item is reported")
             self.assertNotIn("cannot be evicted", doctor(cluster))
             for _ in range(25):
                 client.call("RPUSH", "queue", *[PAGE] * 10)

@@ -51,7 +51,7 @@ TEST(EvictionLists, AnInvalidListIsRejectedWithTheReason) {
       {"/a", "database number"},
       {"-1/a", "database number"},
       {"1024/a", "database number"},
-      {"\"0/a\"", "database number"},
+      {"\"0/a\"", "omit the quotes"},
       {"0/a,1/b", "separate items with spaces"},
       {"0/a, 1/b", "separate items with spaces"},
       {"0/a\n1/b", "control characters"},
