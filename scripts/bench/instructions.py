@@ -21,7 +21,9 @@ LOADS = {
 }
 KEYS = 1000
 # Heartbeats are rare, so that they hardly count. The other limits keep a slow leader in office.
-FLAGS = ("--heartbeat_ms=1000", "--election_timeout_ms=10000", "--disk_stall_ms=60000", "--main_thread_stall_ms=60000")
+FLAGS = (
+    "--heartbeat_ms=1000", "--election_timeout_ms=10000", "--disk_stall_ms=60000", "--main_thread_stall_ms=60000", "--slow_leader_transfer=false",
+)  # fmt: skip
 IDLE_S = 2  # a multiple of the periods of the heartbeats and of the server's sampling
 WARM_UP_REQUESTS = 50
 
@@ -107,7 +109,7 @@ def run(flags, loads="", requests=500, baseline=None, profiles=None):
         raise SystemExit("valgrind is not installed")
     selected = chosen(LOADS, loads)
     rows = {name: [] for name in selected}
-    for program, own_flags, suffix in [(SERVER, ["--slow_leader_transfer=false", *flags], "")] + [(baseline, [], ".baseline")] * bool(baseline):
+    for program, own_flags, suffix in [(SERVER, flags, "")] + [(baseline, [], ".baseline")] * bool(baseline):
         for name, instructions, periodic, profile in measure(program, own_flags, selected, requests):
             rows[name].append((instructions, periodic))
             if profiles:

@@ -92,13 +92,18 @@ size_t MemoryBudget::lasting_bytes() const {
          excess_fragmented_bytes_;
 }
 
+// Every command calls this, so it measures the dataset only once instead of using lasting_bytes().
 size_t MemoryBudget::total_charged_bytes() const {
   const data::Databases& databases = state_.databases();
   const size_t stored = databases.memory_used();
-  const size_t flushed = stored - databases.live_memory();
+  const size_t live = databases.live_memory();
+  const size_t receipts = state_.once().receipt_bytes();
+  const size_t data =
+      std::min(live + table_bytes() - receipts, max_used_after(MemoryClass::kLimited));
   const size_t old =
       std::max(databases.undo().bytes(), bytes_over(ports_.dataset_heap_bytes(), stored));
-  return lasting_bytes() + flushed + old + *reply_bytes_ + entry_charge_;
+  return data + receipts + excess_fragmented_bytes_ + (stored - live) + old + *reply_bytes_ +
+         entry_charge_;
 }
 
 // Follows this node's own setting, because the holes take only this node's memory.
