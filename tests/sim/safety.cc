@@ -502,7 +502,9 @@ void Safety::check_applied(SimNode& node) {
 void Safety::check_queues(SimNode& node, const Seen& seen) {
   const server::Replica& replica = node.replica();
   const size_t queued = replica.batches().unproposed_bytes();
-  if (queued > 2 * (replica.options().queue_bytes_max + kQueueSlackBytes)) {
+  // One command of a slot move may carry the whole cache of another shard.
+  const size_t import_bytes = replica.options().shard != 0 ? replica.options().maxmemory : 0;
+  if (queued > 2 * (replica.options().queue_bytes_max + kQueueSlackBytes + import_bytes)) {
     fail_(fmt::format("node {} has {} bytes in its queues", node.id(), queued));
   }
   const raft::Node& core = core_of(node);
