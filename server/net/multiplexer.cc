@@ -17,6 +17,8 @@ constexpr size_t kDataRecordBytesMax = size_t{128} << 10;
 constexpr size_t kShortWriteBytes = size_t{16} << 10;
 // The most credit for Owner::expected_bytes().
 constexpr size_t kExpectedBytesMax = size_t{1} << 20;
+// See Multiplexer::kBorrowedBytesMax. The server grants credit in steps of a quarter of the window.
+constexpr size_t kBorrowableBytes = Multiplexer::kRequestWindowBytes / 4 * 3;
 
 size_t total_bytes(std::span<const DuplexStream::Piece> pieces) {
   size_t bytes = 0;
@@ -255,6 +257,7 @@ void MultiplexedStream::close_with(Multiplexer::Record record) {
   if (!hung_up_) multiplexer_->put(record, id_);
   multiplexer_->streams_.erase(id_);
   multiplexer_->orphaned_bytes_ -= orphaned_bytes_;
+  multiplexer_->borrowed_bytes_ -= borrowed_bytes();
   schedule();
 }
 
@@ -372,6 +375,22 @@ void MultiplexedStream::report_pending_input(size_t bytes) {
 
 // --- a stream's output ------------------------------------------------------------------------
 
+size_t MultiplexedStream::usable_credit() const {
+  if (relay_bytes_ != 0) return 0;
+  if (multiplexer_->borrowed_bytes_ < Multiplexer::kBorrowedBytesMax) return credit_;
+  return credit_ - std::min(credit_, kBorrowableBytes);
+}
+
+size_t MultiplexedStream::borrowed_bytes() const {
+  return is_relay() ? kBorrowableBytes - std::min(kBorrowableBytes, credit_) : 0;
+}
+
+void MultiplexedStream::set_credit(size_t credit) {
+  multiplexer_->borrowed_bytes_ -= borrowed_bytes();
+  credit_ = credit;
+  multiplexer_->borrowed_bytes_ += borrowed_bytes();
+}
+
 size_t MultiplexedStream::room() const {
   if (!is_attached() || multiplexer_->batch_.size() >= Multiplexer::kBatchBytes / 2) return 0;
   return std::min(usable_credit(), kDataRecordBytesMax);
@@ -400,7 +419,7 @@ int MultiplexedStream::write(std::span<const Piece> pieces) {
 
 // Adds `bytes` of the pieces, from `offset` on, to the batch.
 void MultiplexedStream::put_data(std::span<const Piece> pieces, size_t offset, size_t bytes) {
-  credit_ -= bytes;
+  set_credit(credit_ - bytes);
   multiplexer_->put(Multiplexer::Record::kData, id_, bytes);
   for (auto piece = pieces.begin(); bytes != 0; ++piece) {
     const size_t skipped = std::min(offset, piece->len);
@@ -437,7 +456,7 @@ void MultiplexedStream::end_write(int status) {
 }
 
 void MultiplexedStream::on_report(uint64_t credit, uint64_t relay_bytes) {
-  credit_ += credit;
+  set_credit(credit_ + credit);
   relay_bytes_ = relay_bytes;
   await_room();
   owner_->on_output_progress();

@@ -40,6 +40,10 @@ class Multiplexer {
   // have the larger window, because a subscriber must keep up with many publishers.
   static constexpr size_t kRequestWindowBytes = size_t{128} << 10;
   static constexpr size_t kReplyWindowBytes = size_t{1} << 20;
+  // The server must buffer whatever a relay sends, even for requests that wait for memory. So only
+  // the first quarter of a request window is always usable, which is enough to earn new credit. A
+  // stream borrows the rest, while all streams together have borrowed less than this.
+  static constexpr size_t kBorrowedBytesMax = size_t{2} << 20;
   // The unread data of all streams that the other end has closed. That end no longer counts them,
   // so beyond this limit a stream is reset instead.
   static constexpr size_t kOrphanedBytesMax = size_t{16} << 20;
@@ -127,6 +131,7 @@ class Multiplexer {
   uint64_t last_id_ = 0;
   size_t opening_ = 0;
   size_t orphaned_bytes_ = 0;
+  size_t borrowed_bytes_ = 0;
   std::string batch_;
   std::deque<uint64_t> writers_;         // streams that have credit, and wait for room in a batch
   std::vector<MultiplexedStream*> due_;  // streams that have something to tell their owners
@@ -197,7 +202,9 @@ class MultiplexedStream final : public DuplexStream {
   void grant_credit();
 
   void on_report(uint64_t credit, uint64_t relay_bytes);
-  size_t usable_credit() const { return relay_bytes_ == 0 ? credit_ : 0; }
+  size_t usable_credit() const;
+  size_t borrowed_bytes() const;
+  void set_credit(size_t credit);
   void put_data(std::span<const Piece> pieces, size_t offset, size_t bytes);
   void await_room();
   void continue_write();

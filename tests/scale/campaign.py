@@ -409,6 +409,9 @@ class FullCache(ThreeNodes):
                 with self.report.step(f"a burst of {command[0]}"):
                     failures = burst(address, command, timeout=self.limit_s)
                 assert not failures, f"a burst of {command[0]} failed: {failures}"
+            with self.report.step("a burst from 800 clients"):
+                failures = burst(address, ("SET", "options", value[:200_000]), clients=800, timeout=self.limit_s)
+            assert not failures, f"a burst from 800 clients failed: {failures}"
 
     def hostile(self):
         clients = Attackers(self.cluster, seed=1)

@@ -41,6 +41,10 @@ class FullCache(ClusterTestCase):
             self.assertEqual(burst(address, ("SET", "options", value), clients=60), {})
             self.assertEqual(burst(address, *transaction, clients=60), {})
 
+    def test_a_burst_from_many_clients_waits_although_a_relay_sends_ahead(self):
+        for address in (self.leader.address, self.standalone):
+            self.assertEqual(burst(address, ("SET", "options", os.urandom(200_000)), clients=300), {})
+
     def test_bursts_of_large_replies_wait(self):
         read = ("HGET", "config", "data")
         self.assertEqual(burst(self.standalone, read), {})

@@ -168,6 +168,26 @@ TEST_F(MultiplexerTest, AStreamThatIsNotReadTakesOneWindowAndEndsAfterItsLastByt
   EXPECT_TRUE(session.received == client.sending);
 }
 
+TEST_F(MultiplexerTest, ManyStreamsThatAreNotReadTakeAQuarterOfTheirWindowsAndDelayNoOther) {
+  constexpr size_t kStreams = 100;
+  constexpr size_t kWindow = Multiplexer::kRequestWindowBytes;
+  for (size_t i = 0; i < kStreams; ++i) open().send(counting_text(2 * kWindow));
+  settle();
+  size_t sent = 0;
+  for (const StreamEnd& end : relay_.streams) sent += end.sending.size() - end.stream.unsent();
+  EXPECT_LE(sent, kStreams * kWindow / 4 + Multiplexer::kBorrowedBytesMax + kWindow);
+
+  server_.streams.back().stream.set_reading(true);
+  EXPECT_TRUE(loop_.until(
+      [&] { return server_.streams.back().received == relay_.streams.back().sending; }));
+
+  for (StreamEnd& end : relay_.streams) end.stream.close();
+  StreamEnd& later = open();
+  later.send(counting_text(2 * kWindow));
+  settle();
+  EXPECT_EQ(later.sending.size() - later.stream.unsent(), kWindow);
+}
+
 TEST_F(MultiplexerTest, ALargeRequestThatHasItsMemoryGetsMoreThanTheWindow) {
   StreamEnd& client = open();
   server_.streams.back().expected = 500'000;

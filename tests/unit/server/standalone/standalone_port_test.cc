@@ -236,8 +236,7 @@ TEST_F(ProxyTest, TheNodeKeepsNoRepliesForAStrangerWhoHasLeft) {
 
 TEST_F(ProxyTest, RequestsThatWaitInAStreamCountForMaxmemoryClients) {
   lead(1, 5);
-  // What a relay has sent ahead may take twice this limit, because it cannot be throttled.
-  places_[1].clients->options().buffer_bytes_max = 10 * Multiplexer::kRequestWindowBytes;
+  places_[1].clients->options().buffer_bytes_max = 20 * Multiplexer::kRequestWindowBytes;
   for (int i = 0; i < 30; ++i) connect(2).send(request({"WAIT"}));
   ASSERT_TRUE(until([&] { return places_[1].world.sinks.size() == 30; }));
   loop_.turns(20);
@@ -245,6 +244,17 @@ TEST_F(ProxyTest, RequestsThatWaitInAStreamCountForMaxmemoryClients) {
     socket->send(request({"ECHO", std::string(Multiplexer::kRequestWindowBytes, 'x')}));
   }
   EXPECT_TRUE(until([&] { return places_[1].stats.evicted_clients != 0; }));
+}
+
+TEST_F(ProxyTest, BytesThatARelayHasSentAheadAreClientMemory) {
+  lead(1, 5);
+  Socket& client = connect(2);
+  client.send(request({"STUCK"}));
+  ASSERT_TRUE(until([&] { return places_[1].world.sinks.size() == 1; }));
+  loop_.turns(20);
+  client.send(std::string(2 * Multiplexer::kRequestWindowBytes, 'x'));
+  EXPECT_TRUE(until(
+      [&] { return places_[1].clients->buffers().total >= Multiplexer::kRequestWindowBytes; }));
 }
 
 TEST_F(ProxyTest, ALeaderThatIsReplacedAnswersBeforeItClosesTheConnection) {
