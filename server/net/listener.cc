@@ -461,7 +461,9 @@ void ClientListener::Impl::evict_clients() {
   trim_clients(limit);
   if (all.buffers + all.unsent <= limit) return;
   const MemoryStats usage = views_.dataset.memory();
-  size_t shared = usage.retained + usage.excess_reply_bytes;
+  // A snapshot retains old values, too. A reply that has its own copy of the data is not to blame.
+  const size_t may_retain = all.unsent - std::min<size_t>(all.unsent, usage.reply_bytes);
+  size_t shared = std::min<size_t>(usage.retained, may_retain) + usage.excess_reply_bytes;
   const auto size_of = [&shared](const ClientMemory& memory) {
     return memory.buffers + std::min(memory.unsent, shared);
   };

@@ -18,6 +18,7 @@ MemoryStats ReplicaDatasetView::memory() const {
           .protected_bytes = memory.protection().bytes(),
           .unmatched_items = memory.protection().unmatched_items(),
           .retained = memory.retained(),
+          .reply_bytes = memory.reply_bytes(),
           .excess_reply_bytes = memory.excess_reply_bytes(replica_->is_leader()),
           .replies_over_budget = memory.replies_over_budget(),
           .commands_wait = memory.reserved() != 0,

@@ -75,6 +75,7 @@ class FakeHost : public server::ClusterState,
   uint64_t log_time_us() const override { return log_time_us_field; }
   uint64_t snapshot_index() const override { return snapshot_field; }
   bool loading() const override { return loading_field; }
+  server::MemoryStats memory() const override { return memory_field; }
   server::ShardStatus shard() const override { return {}; }
   server::Subscriptions& subscriptions() override { return *subscriptions_field; }
   server::Tracking& tracking() override { return *tracking_field; }
@@ -185,6 +186,7 @@ class FakeHost : public server::ClusterState,
   server::EventLog events_field;
   std::vector<server::Finding> findings_field;
   server::DiskStats disk_field;
+  server::MemoryStats memory_field;
   std::optional<server::PeerTraffic> traffic_field;
   uint64_t wall_us_field = 1'700'000'000'123'456;
   uint64_t monotonic_us_field = 500'000'000;

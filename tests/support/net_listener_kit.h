@@ -92,6 +92,11 @@ class ScriptedSink final : public RequestSink {
     output_.text().append(bytes, 'p');
     owner_.output_ready();
   }
+  void produce_shared(size_t bytes) {
+    const auto value = std::make_shared<const std::string>(bytes, 'p');
+    output_.append_shared(value, *value);
+    owner_.output_ready();
+  }
 
  private:
   struct Slot {

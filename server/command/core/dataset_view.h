@@ -28,7 +28,8 @@ struct MemoryStats {
   bool can_evict = false;              // eviction can make room for writes
   uint64_t protected_bytes = 0;        // these two: see ProtectionSurvey
   std::string_view unmatched_items{};  // valid until the end of the turn
-  uint64_t retained = 0;  // bytes of old values that snapshots, digests and unsent replies hold
+  uint64_t retained = 0;     // bytes of old values that snapshots, digests and unsent replies hold
+  uint64_t reply_bytes = 0;  // see MemoryBudget
   uint64_t excess_reply_bytes = 0;   // see MemoryBudget
   bool replies_over_budget = false;  // see MemoryBudget
   bool commands_wait = false;        // for the memory that replies hold

@@ -140,6 +140,8 @@ class MemoryBudget {
   // Appends a message for a subscriber. If it is large, it gets a copy that is counted like a
   // reply.
   void append_message(PushMessage& message, resp::ReplyBuffer& to);
+  // The memory of large unsent replies, without the values that they share with the dataset.
+  size_t reply_bytes() const { return *reply_bytes_; }
   // By how many bytes large unsent replies exceed their share of memory. Small commands run even
   // then, so only the eviction of clients limits this excess.
   size_t excess_reply_bytes(bool leads) const;

@@ -73,6 +73,19 @@ TEST_F(ClientMemoryTest, ClientsBelowTheLimitAreEvictedIfTheSystemRefusesMemory)
   EXPECT_EQ(stats_.evicted_clients, 1u);
 }
 
+TEST_F(ClientMemoryTest, OldValuesCountOnlyForRepliesThatMayRetainThem) {
+  options_.buffer_bytes_max = 16 << 20;
+  start();
+  host_.memory_field.retained = 100 << 20;
+  host_.memory_field.reply_bytes = 30 << 20;
+  connect(64 << 10).reading = false;
+  world_.sinks.back()->produce_shared(30 << 20);
+  some_turns();
+  EXPECT_EQ(stats_.evicted_clients, 0u);
+  host_.memory_field.reply_bytes = 0;
+  EXPECT_TRUE(until([&] { return stats_.evicted_clients == 1; }));
+}
+
 TEST_F(ClientMemoryTest, TheOperatorIsEvictedLast) {
   options_.buffer_bytes_max = 16 << 20;
   start();
