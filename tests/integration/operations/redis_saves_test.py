@@ -4,12 +4,14 @@ import os
 import resource
 import shutil
 import socket
+import struct
 import subprocess
 import threading
 import unittest.mock
 
 import pytest
 
+from tests.chaos.chaos_cluster import preloading
 from tests.harness.certificates import Authority
 from tests.harness.cluster import CLI, HOST, until
 from tests.harness.external_replica import info
@@ -88,6 +90,26 @@ class EndOfAStop(Saving):
         for threads in "1", "2":
             with unittest.mock.patch.dict(os.environ, RAFTKV_TEST_ALWAYS_IO_THREADS="1"):
                 self.check_shutdown("--tls-port", "6379", "--port", "0", *files, "--io-threads", threads, tls=authority.context(pair))
+
+    def test_a_client_that_has_closed_its_sending_side_waits_for_a_slow_save(self):
+        """For `echo SAVE | nc -N`, the end of the connection is the only sign of completion."""
+        delay = self.home / "sync_delay_us"
+        slow_disk = {**preloading("chaos_disk"), "CHAOS_SYNC_FILE": str(delay)}
+        for threads in "1", "2":
+            delay.write_bytes(struct.pack("q", 0))
+            with unittest.mock.patch.dict(os.environ, slow_disk, RAFTKV_TEST_ALWAYS_IO_THREADS="1"):
+                node = self.start("--io-threads", threads)
+            for command, replies in ("SAVE", b"+OK\r\n"), ("SHUTDOWN", b""):
+                with self.subTest(threads=threads, command=command), Connection((HOST, 6379), SECONDS) as client:
+                    value = f"{command} {threads}"
+                    self.assertEqual(client.call("SET", "key", value), "OK")
+                    with delay.open("r+b") as file:  # the node must never find it empty
+                        file.write(struct.pack("q", 400_000))
+                    client.send(command)
+                    client.socket.shutdown(socket.SHUT_WR)
+                    self.assertEqual(client.socket.makefile("rb").read(), replies)
+                    self.assertIn(value.encode(), (self.home / "dump.rdb").read_bytes())
+            self.assertEqual(node.wait(SECONDS), 0)
 
     def test_each_sign_of_the_exit_follows_the_dump(self):
         for has_ended in port_is_free, lambda: not (self.home / "pid").exists(), lambda: not (self.home / "socket").exists():
