@@ -14,7 +14,9 @@ constexpr const char* kAllKeysPolicies[] = {"allkeys-lru", "allkeys-lfu", "allke
 constexpr size_t kBytesMax = 4000;
 
 Step set_policy_and_lists(Random& random) {
-  constexpr const char* kEvictOnly[] = {"*/cached:*", "1/* 0/cached:*[0-8]", "0/cached:*[1-9]"};
+  // No item may match the keys of the other workloads, which use several databases.
+  constexpr const char* kEvictOnly[] = {"*/cached:*", "1/cached:* 0/cached:*[0-8]",
+                                        "0/cached:*[1-9]"};
   constexpr const char* kNoEvict[] = {"", "0/cached:*:[0-4]", "1/* */cached:*:4[5-9]"};
   const auto one_of = [&random](const auto& all) { return all[random.below(std::size(all))]; };
   return {
