@@ -386,7 +386,8 @@ uint64_t Safety::sent(const raft::Message& message) {
     if (!grant->refused) check_read_index(message, *grant);
   } else if (std::holds_alternative<raft::TimeoutNow>(message.body)) {
     const SimNode& to = *nodes_[message.to - 1];
-    if (to.sound() && !lost_(to) &&
+    // The leader of a later term may have truncated the entries that the target had acknowledged.
+    if (to.sound() && !lost_(to) && to.log_store().hard_state().term <= message.term &&
         to.log_store().synced_log().extent().last_index < disk.staged_log().extent().last_index) {
       fail_(fmt::format("node {} hands leadership to node {}, which lacks a part of its log",
                         message.from, message.to));
