@@ -39,8 +39,10 @@ class ByteBuffer {
   }
   // Adds the first `bytes` of the room that prepare() returned to the content.
   void commit(size_t bytes) { size_ += bytes; }
+  // Grows the buffer in smaller steps than prepare(), because it is used for input that waits.
   void append(std::string_view bytes) {
     if (bytes.empty()) return;
+    if (growth_for(bytes.size()) != 0) reallocate(size_ + std::max(bytes.size(), size_ / 4));
     std::memcpy(prepare(bytes.size()).data(), bytes.data(), bytes.size());
     commit(bytes.size());
   }
@@ -63,11 +65,11 @@ class ByteBuffer {
 
   void make_room(size_t bytes) {
     const size_t capacity = growth_for(bytes);
-    if (capacity == 0) {
-      std::memmove(memory_.get(), memory_.get() + head_, size_);
-      head_ = 0;
-      return;
-    }
+    if (capacity != 0) return reallocate(capacity);
+    std::memmove(memory_.get(), memory_.get() + head_, size_);
+    head_ = 0;
+  }
+  void reallocate(size_t capacity) {
     auto memory = std::make_unique_for_overwrite<char[]>(capacity);
     if (size_ != 0) std::memcpy(memory.get(), memory_.get() + head_, size_);
     memory_ = std::move(memory);

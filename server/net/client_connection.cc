@@ -31,7 +31,9 @@ constexpr uint64_t kQuietMs = 2000;
 constexpr uint64_t kGuessPauseMs = 1000;
 // A client that only logs in and sends one request would cost more to move than to serve.
 constexpr uint8_t kDeclinedMoves = 2;
+// How far a connection in the overload queue reads ahead; and how far if input memory is scarce.
 constexpr size_t kQueuedInputBytes = size_t{64} << 10;
+constexpr size_t kScarceQueuedInputBytes = size_t{2} << 10;
 // Any command may take this much, so that small ones still run when the memory for clients is full.
 constexpr size_t kAllowanceMin = size_t{1} << 20;
 constexpr size_t kModerateBytes = size_t{256} << 10;  // of a large request
@@ -458,7 +460,9 @@ bool ClientConnection::must_throttle() const {
 bool ClientConnection::reads_ahead() const {
   // No read-ahead before AUTH, or anybody could fill a whole query buffer on each connection.
   if (!sink_->state().authenticated) return false;
-  if (queued_ && input_.size() < kQueuedInputBytes) return true;  // to notice a disconnect
+  const size_t queued_max =
+      context_.is_input_scarce() ? kScarceQueuedInputBytes : kQueuedInputBytes;
+  if (queued_ && input_.size() < queued_max) return true;  // to notice a disconnect
   return (output_.full(*sink_) || sink_->may_wait_forever() ||
           (output_.busy() && sink_->awaits_memory())) &&
          !awaits_room_ && input_.size() < context_.options.query_buffer_bytes_max;
@@ -536,7 +540,10 @@ void ClientConnection::account_memory() {
     now.before_login =
         now.buffers + socket_bytes_ + (tls ? tls->memory() - tls->input_memory() : 0);
   }
-  if (!awaits_room_ && logged_in_) now.relayed = multiplexed_.buffered_input();
+  if (!awaits_room_ && logged_in_) {
+    now.read_ahead = multiplexed_.buffered_input();
+    if (queued_ && !input_.is_large()) now.read_ahead += input_.memory();
+  }
   if (large_request_ || input_.is_large()) [[unlikely]] {
     if (awaits_room_) now.waiting = now.buffers;
     if (!awaits_room_ && !blocked_) now.buffers += transaction_growth();

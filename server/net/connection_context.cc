@@ -63,7 +63,7 @@ size_t ConnectionContext::buffer_limit() const {
 }
 
 size_t ConnectionContext::tolerated_bytes(size_t waiting) const {
-  return large_requests.empty() ? 0 : std::min(waiting + memory.relayed, buffer_limit());
+  return large_requests.empty() ? 0 : std::min(waiting + memory.read_ahead, buffer_limit());
 }
 
 // The size of a request with many arguments is known only at its end, so several half-received ones

@@ -53,8 +53,9 @@ struct ClientMemory {
   // Until the login: `buffers`, plus what TLS and the kernel's socket buffers hold.
   size_t before_login = 0;
   size_t waiting = 0;  // `buffers`, while a large request waits for memory
-  // Otherwise the part of `buffers` that a relay has sent ahead, which no admission can hold back.
-  size_t relayed = 0;
+  // Otherwise the part of `buffers` that no admission can hold back: what a relay has sent ahead,
+  // and the first bytes that a connection in the overload queue has received.
+  size_t read_ahead = 0;
   // `buffers`, from the admission of a request of that size until it has run.
   size_t large = 0;
   size_t moderate = 0;
@@ -90,7 +91,7 @@ struct ConnectionContext {
   bool has_shortage() const { return uv_now(loop) < shortage_until_ms; }
   // maxmemory-clients, or less for a while after a shortage. 0: no limit.
   size_t buffer_limit() const;
-  // Of `waiting` and memory.relayed, the bytes for which no client is evicted. Waiting requests
+  // Of `waiting` and memory.read_ahead, the bytes for which no client is evicted. Waiting requests
   // have received some bytes already, and must not keep the oldest one from finishing.
   size_t tolerated_bytes(size_t waiting) const;
   // True if the connection whose part of `memory` is `own` may take `more` bytes for a large
@@ -107,7 +108,7 @@ struct ConnectionContext {
     memory.unsent += value.unsent - part.unsent;
     memory.before_login += value.before_login - part.before_login;
     memory.waiting += value.waiting - part.waiting;
-    memory.relayed += value.relayed - part.relayed;
+    memory.read_ahead += value.read_ahead - part.read_ahead;
     memory.large += value.large - part.large;
     memory.moderate += value.moderate - part.moderate;
     memory.large_waiting += value.large_waiting - part.large_waiting;

@@ -47,6 +47,14 @@ TEST(ByteBuffer, GivesAtLeastTheRoomThatWasAskedFor) {
   }
 }
 
+TEST(ByteBuffer, AppendingWastesAtMostAQuarter) {
+  ByteBuffer buffer;
+  for (int i = 0; i < 10'000; ++i) {
+    buffer.append("0123456789");
+    ASSERT_LE(buffer.capacity(), buffer.size() + buffer.size() / 4);
+  }
+}
+
 TEST(ByteBuffer, AStreamThatIsConsumedAsItArrivesDoesNotGrow) {
   ByteBuffer buffer;
   for (int i = 0; i < 100'000; ++i) {

@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include <memory>
+#include <span>
 #include <string>
 
 #include "base/heap_reserve.h"
@@ -109,6 +110,25 @@ TEST_F(ClientMemoryTest, LargeRequestsWaitForEachOther) {
   for (int i = 0; i < 16; ++i) connect();
   for (const auto& client : sockets_) client->send(request({"ECHO", "done", padding}));
   for (const auto& client : sockets_) EXPECT_TRUE(answers(*client, bulk("done")));
+  EXPECT_EQ(stats_.evicted_clients, 0u);
+}
+
+TEST_F(ClientMemoryTest, LargeRequestsWaitDuringAnOverloadToo) {
+  options_.buffer_bytes_max = 4 << 20;
+  start();
+  Socket& admitted = connect();
+  admitted.send("*3\r\n" + bulk("ECHO") + bulk("done") + "$2500000\r\n" +
+                std::string(2'500'000, 'a'));
+  ASSERT_TRUE(until([&] { return world_.sinks.at(0)->state().input_bytes > 2'500'000; }));
+  constexpr size_t kClients = 150;
+  for (size_t i = 0; i < kClients; ++i) connect();
+  for (const auto& client : std::span(sockets_).last(kClients)) {
+    client->send(request({"SPIN", "3"}) + request({"ECHO", "done", std::string(200'000, 'a')}));
+    client->step();
+  }
+  some_turns();
+  admitted.send("\r\n");
+  EXPECT_TRUE(until([&] { return world_.executed.size() == 1 + 2 * kClients; }));
   EXPECT_EQ(stats_.evicted_clients, 0u);
 }
 
