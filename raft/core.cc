@@ -224,13 +224,14 @@ void Core::persisted(const PersistToken& token) {
 }
 
 MonotonicUs Core::disk_stall_deadline() const {
+  const auto since = disk.busy_since();
+  if (!since) return kNever;
   // No other node could take over, so stepping down would only fail the waiting clients.
   if (config().is_sole_voter(self()) && members.current().index <= commit()) return kNever;
-  const auto since = disk.busy_since();
   // A write that begins a new log file takes up to three syncs, and must not make a slow disk count
   // as hung. The allowance is negligible for a disk that was fast until it hung.
   const uint64_t allowance_us = 2 * std::min(disk.last_latency_us(), options.disk_stall_us);
-  return since ? *since + options.disk_stall_us + allowance_us : kNever;
+  return *since + options.disk_stall_us + allowance_us;
 }
 
 }  // namespace raftkv::raft

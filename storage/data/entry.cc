@@ -190,7 +190,8 @@ void EntryHeader::set_expiry(TimeMs expiry) {
 
 size_t Entry::memory() const {
   size_t bytes = own_memory();
-  if (store() == Store::kBuffer) bytes += buffer()->memory();
+  if (store() == Store::kBuffer) return bytes + buffer()->memory();
+  if (store() != Store::kPages) return bytes;
   for (const BTree& tree : trees()) bytes += tree.memory();
   return bytes;
 }
