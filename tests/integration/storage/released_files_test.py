@@ -77,6 +77,8 @@ class ReleasedFiles(unittest.TestCase):
                     self.assertEqual(client.call("CONFIG", "GET", "lfu-decay-time")[1], b"1")
                 if version >= 4:  # this write follows a message in its log entry
                     self.assertEqual(client.call("GET", "log:published"), b"1")
+                if version >= 5:
+                    self.assertEqual(client.call("CONFIG", "GET", "maxmemory-evict-only")[1], b"1/* */late:*")
                 self.assertEqual(client.call("AUTH", "early", "secret"), "OK")
 
     def test_the_recorded_last_write_reveals_a_truncated_log(self):
