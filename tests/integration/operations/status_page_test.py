@@ -2,6 +2,7 @@
 
 To renew the pictures in docs/pictures, the README's included, run this on an idle machine. It takes three minutes.
 
+    scripts/bootstrap.sh dev
     RAFTKV_RENEW_PICTURES=1 scripts/test.sh operations/status_page -- -k while_nodes_fail
 """
 
