@@ -17,7 +17,8 @@ bool is_redirect(std::string_view error) {
 
 std::string_view advice_for_source(std::string_view command, std::string_view refusal) {
   if (command == "AUTH" || refusal.starts_with("NOAUTH")) {
-    return " (set the source's password with --from_password_file or RAFTKV_FROM_PASSWORD)";
+    return " (set the source's password with --from_password_file or RAFTKV_FROM_PASSWORD, and its "
+           "user with --from_user)";
   }
   if (refusal.starts_with("NOPERM"))
     return " (specify a --from_user that is allowed to run this command)";
