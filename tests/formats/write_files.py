@@ -61,7 +61,8 @@ def write_other_state(target, name):
     run(target, ("RAFT.ONCE", session, 1, "INCR", "{b}once"), ("RAFT.ONCE", session, 2, "EVALSHA", script, 1, "{b}once"))
     run(target, ("EVAL", "return redis.call('set', KEYS[1], 'script')", 1, "{b}eval"), f"FCALL {name} 1 {{b}}{name}")
     run(target, f"CONFIG SET maxmemory-samples {len(name)} notify-keyspace-events Kl", f"RAFT.BACKUP EXPECT {name} 0")
-    run(target, ("CONFIG", "SET", "maxmemory-evict-only", f"1/* */{name}:*", "maxmemory-no-evict", ""))
+    if int(re.search(rb"raft_cluster_version:(\d+)", run(target, "INFO raft"))[1]) >= 5:  # the rollback test has an older version
+        run(target, ("CONFIG", "SET", "maxmemory-evict-only", f"1/* */{name}:*", "maxmemory-no-evict", ""))
 
 
 def write_change_streams(target, tag):
