@@ -13,6 +13,7 @@ import contextlib
 import ctypes
 import fcntl
 import fnmatch
+import functools
 import json
 import os
 import re
@@ -28,6 +29,7 @@ PROGRESS_INTERVAL_S = 60
 CLEANUP_S_MAX = 30
 PR_SET_CHILD_SUBREAPER = 36
 ROTATION_NIGHTS = 7
+INTERRUPTS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 # What a check may need but cannot install, and the shell command that detects it.
 PROBES = {
@@ -316,10 +318,13 @@ def execute(command, log):
     environment.update(RAFTKV_REQUIRE_PREREQUISITES="1", PYTHONUNBUFFERED="1")
     # Servers leave the process group. Adopting orphans lets stop() find them.
     ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+    # An interrupt within Popen() would leave the check running, so it is deferred until stop() is certain to follow.
+    unblock = functools.partial(signal.pthread_sigmask, signal.SIG_SETMASK, signal.pthread_sigmask(signal.SIG_BLOCK, INTERRUPTS))
     with open(log, "w") as output:
-        process = subprocess.Popen(["bash", "-xc", command], env=environment, start_new_session=True,
+        process = subprocess.Popen(["bash", "-xc", command], env=environment, start_new_session=True, preexec_fn=unblock,
                                    stdin=subprocess.DEVNULL, stdout=output, stderr=output)
     try:
+        unblock()
         started = reported = time.monotonic()
         while process.returncode is None:
             time.sleep(0.05)
@@ -441,7 +446,7 @@ def main(checks):
         return report(checks, options.short)
 
     sys.stdout.reconfigure(line_buffering=True)
-    for number in signal.SIGINT, signal.SIGTERM, signal.SIGHUP:
+    for number in INTERRUPTS:
         if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:  # respect nohup
             signal.signal(number, signal.default_int_handler)
     if not clean_commit():

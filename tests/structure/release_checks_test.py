@@ -19,6 +19,14 @@ from scripts.dev.release_checks import PROBES, Check, main
 PROBES["a mainframe"] = "false"
 raise SystemExit(main({!r}))
 """
+# Unlike a shell's trap, sigwait() cannot miss a signal that arrives while a child exits.
+ENDLESS = """
+import pathlib, signal, subprocess
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT])
+subprocess.Popen("echo $$ >build/pid; exec sleep 600", shell=True, start_new_session=True)
+signal.sigwait([signal.SIGINT])
+pathlib.Path("build/ran").write_text("cleanup")
+"""
 CAMPAIGN = Check("campaign", "consensus", "echo {} >>build/ran && [[ ! -e build/broken ]]", sizes=("full", "short"))
 
 
@@ -201,8 +209,7 @@ class TheRunner(unittest.TestCase):
 
     def test_an_interrupted_check_cleans_up_and_leaves_no_daemon(self):
         os.mkfifo(self.root / "build/pid")
-        daemon = "setsid --fork sh -c 'echo $$ >build/pid; exec sleep 600'"
-        self.checks = [Check("endless", "consensus", f"trap 'echo cleanup >build/ran; exit' INT; {daemon}; while :; do sleep 0.1; done")]
+        self.checks = [Check("endless", "consensus", f"exec {sys.executable} -c '{ENDLESS}'")]
         runner = self.start()
         pid = int((self.root / "build/pid").read_text())
         runner.send_signal(signal.SIGINT)
