@@ -346,7 +346,7 @@ bool ClientConnection::execute_next(std::string_view& input) {
   }
   // The command was delayed until after the client had left, so the element that it would take may
   // be newer than that.
-  if (input_ended_ && was_queued_ && would_pop(sink_->state(), parser.args())) [[unlikely]] {
+  if (was_queued_ && would_pop(sink_->state(), parser.args()) && has_client_left()) [[unlikely]] {
     no_more_requests();
     return false;
   }
@@ -370,6 +370,12 @@ bool ClientConnection::execute_next(std::string_view& input) {
   input.remove_prefix(parser.consumed());
   if (sink_->state().close_after_reply) no_more_requests();
   return phase_ == Phase::kOpen && !killed_;
+}
+
+// Also finds an end of the input that has not been read yet, because reading ahead is limited.
+bool ClientConnection::has_client_left() {
+  if (input_ended_) return true;
+  return stream_ == &multiplexed_ ? multiplexed_.has_all_input() : socket_->socket().has_hung_up();
 }
 
 void ClientConnection::on_login() {

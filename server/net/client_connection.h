@@ -145,6 +145,7 @@ class ClientConnection final : public SessionOwner, public Stranger, private Dup
   bool in_large_transaction() const { return state().multi_bytes > ClientInput::kLargeBytes; }
   bool admit_input(size_t bytes, bool forced = false);
   size_t transaction_growth() const;
+  bool has_client_left();
   void begin_large_request();
   void end_large_request();
   void follow_large_request(bool executed);

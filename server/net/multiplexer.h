@@ -163,6 +163,8 @@ class MultiplexedStream final : public DuplexStream {
   bool is_attached_to(const Multiplexer& multiplexer) const { return multiplexer_ == &multiplexer; }
   // True if the other end has closed the stream, or the connection is over.
   bool has_hung_up() const { return hung_up_; }
+  // True if no more data will arrive, even if the owner has yet to read some.
+  bool has_all_input() const { return input_status_ != 0; }
   // At a relay: tells the server how much memory the client's pending input takes here.
   void report_pending_input(size_t bytes);
   // How many bytes try_write() would take now, if they are many.

@@ -166,10 +166,14 @@ TEST_F(ListenerLimitsTest, RepliesThatAreSlowToSendTakeManyTurns) {
 }
 
 TEST_F(ListenerLimitsTest, AClientThatLeavesWhileItIsQueuedPopsNoElement) {
+  options_.buffer_bytes_max = 4 << 20;
   start();
   constexpr size_t kClients = 10;
   Socket& worker = connect();
   for (size_t i = 0; i < kClients; ++i) connect();
+  // Input memory is scarce, so the listener does not read as far as the end of the worker's input.
+  connect().send("*1\r\n$2000000\r\n" + std::string(1'500'000, 'a'));
+  ASSERT_TRUE(until([&] { return listener_->buffers().total > 1'500'000; }));
   worker.send(request({"SPIN", "200"}));  // so its next command waits behind all others
   ASSERT_TRUE(until([&] { return world_.executed.size() == 1; }));
   for (size_t i = 1; i <= kClients; ++i) {
@@ -177,10 +181,10 @@ TEST_F(ListenerLimitsTest, AClientThatLeavesWhileItIsQueuedPopsNoElement) {
     sockets_[i]->step();
   }
   ASSERT_TRUE(until([&] { return world_.executed.size() > 3; }));
-  worker.send(request({"BLPOP", "jobs", "0"}));
+  worker.send(request({"BLPOP", std::string(3000, 'k'), "0"}));
   worker.step();
   worker.close();
-  ASSERT_TRUE(until([&] { return listener_->size() == kClients; }));
+  ASSERT_TRUE(until([&] { return listener_->size() == kClients + 1; }));
   for (const auto& command : world_.executed) EXPECT_EQ(command[0], "SPIN");
 }
 
