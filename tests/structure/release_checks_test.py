@@ -19,6 +19,16 @@ from scripts.dev.release_checks import PROBES, Check, main
 PROBES["a mainframe"] = "false"
 raise SystemExit(main({!r}))
 """
+# Keeps the runner within Popen() until an interrupt has arrived.
+SLOW_START = """
+import signal, subprocess, time
+class Popen(subprocess.Popen):
+    def __init__(self, *arguments, **options):
+        super().__init__(*arguments, **options)
+        while options.get("start_new_session") and not signal.sigpending():
+            time.sleep(0.01)
+subprocess.Popen = Popen
+"""
 # Unlike a shell's trap, sigwait() cannot miss a signal that arrives while a child exits.
 ENDLESS = """
 import pathlib, signal, subprocess
@@ -84,10 +94,10 @@ class TheRunner(unittest.TestCase):
         self.shell("git add . && git -c user.name=Test -c user.email=test@example.com commit -qm Test --allow-empty --no-gpg-sign -n")
         return self.shell("git rev-parse HEAD")[:8]
 
-    def start(self, *arguments):
+    def start(self, *arguments, prelude=""):
         environment = {**os.environ, "PYTHONPATH": str(ROOT), "RAFTKV_BUILD_DIR": "elsewhere"}
-        return subprocess.Popen([sys.executable, "-Bc", RUNNER.format(self.checks), *arguments], cwd=self.root, env=environment,
-                                stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        return subprocess.Popen([sys.executable, "-Bc", prelude + RUNNER.format(self.checks), *arguments], cwd=self.root,
+                                env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 
     def expect(self, code, *arguments):
         runner = self.start(*arguments)
@@ -208,9 +218,15 @@ class TheRunner(unittest.TestCase):
         self.assertEqual(self.due(), ["campaign", "never"])
 
     def test_an_interrupted_check_cleans_up_and_leaves_no_daemon(self):
+        self.check_interrupt()
+
+    def test_a_check_that_is_interrupted_while_it_starts_cleans_up_too(self):
+        self.check_interrupt(SLOW_START)
+
+    def check_interrupt(self, prelude=""):
         os.mkfifo(self.root / "build/pid")
         self.checks = [Check("endless", "consensus", f"exec {sys.executable} -c '{ENDLESS}'")]
-        runner = self.start()
+        runner = self.start(prelude=prelude)
         pid = int((self.root / "build/pid").read_text())
         runner.send_signal(signal.SIGINT)
         runner.communicate()

@@ -268,6 +268,7 @@ class Migrations(MigrationTestCase):
         theirs.call("ACL", "SETUSER", "mover", "on", ">other", "~*", *rights.split())
         self.fails("--from_password_file", "migrate", "--from", self.source.address)
         self.enterContext(mock.patch.dict(os.environ, RAFTKV_FROM_PASSWORD="other"))
+        self.fails("--from_user", "migrate", "--from", self.source.address)
         output = self.migrate("--from_user", "mover").wait_following().output()
         self.assertRegex(output, "(?s)'default' was not copied.*'own' was not copied")
         self.assertEqual(self.ours.call("FUNCTION", "LIST", "WITHCODE"), theirs.call("FUNCTION", "LIST", "WITHCODE"))
