@@ -309,7 +309,6 @@ bool ClientConnection::execute_some(std::string_view& input) {
   if (is_execution_paused()) context_.advance_clock();  // a script may have run before it paused
   execution_ms_ = context_.clock_ms - began_ms;
   context_.turn_sending_ms += std::exchange(sending_ms_, 0);
-  was_queued_ &= !input.empty();
   throttled_ |= turn_over && !input.empty();
   return turn_over;
 }
@@ -344,8 +343,8 @@ bool ClientConnection::execute_next(std::string_view& input) {
     case resp::ParseStatus::kRequest:
       break;
   }
-  // The command was delayed until after the client had left, so the element that it would take may
-  // be newer than that.
+  // The command may have been delayed until after the client had left, so the element that it would
+  // take may be newer than that. Any later input is suspect too: it may have waited in the socket.
   if (was_queued_ && would_pop(sink_->state(), parser.args()) && has_client_left()) [[unlikely]] {
     no_more_requests();
     return false;

@@ -181,11 +181,14 @@ TEST_F(ListenerLimitsTest, AClientThatLeavesWhileItIsQueuedPopsNoElement) {
     sockets_[i]->step();
   }
   ASSERT_TRUE(until([&] { return world_.executed.size() > 3; }));
-  worker.send(request({"BLPOP", std::string(3000, 'k'), "0"}));
+  worker.send(request({"ECHO", std::string(3000, 'a')}));
+  worker.step();
+  ASSERT_TRUE(until([&] { return world_.executed.size() > 5; }));
+  worker.send(request({"BLPOP", "jobs", "0"}));
   worker.step();
   worker.close();
   ASSERT_TRUE(until([&] { return listener_->size() == kClients + 1; }));
-  for (const auto& command : world_.executed) EXPECT_EQ(command[0], "SPIN");
+  for (const auto& command : world_.executed) EXPECT_NE(command[0], "BLPOP");
 }
 
 TEST_F(ListenerLimitsTest, ATurnEndsWhenItsRepliesTakeMuchMemory) {
