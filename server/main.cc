@@ -174,10 +174,8 @@ int main(int argc, char** argv) {
   const mode_t inherited_umask = umask(S_IRWXG | S_IRWXO);
   raftkv::server::lift_soft_fd_limit();
   FLAGS_logtostderr = true;
-  if (!arguments.empty() && arguments[0] == raftkv::storage::RestoreJob::kFlag) {
-    const auto job = raftkv::storage::RestoreJob::decode(std::span(arguments).subspan(1));
-    return job ? raftkv::server::run_restore_job(*job) : fail(job.error().text, EX_CONFIG);
-  }
+  if (!arguments.empty() && raftkv::storage::RestoreJob::is_flag(arguments[0]))
+    return raftkv::server::run_restore_job(arguments);
   auto given = raftkv::server::GivenSettings::read(arguments);
   if (!given) return fail(given.error().text, EX_CONFIG);
   if (given->redis().secret_in_arguments) raftkv::server::hide_arguments({argv + 1, argv + argc});

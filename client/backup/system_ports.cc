@@ -1,6 +1,7 @@
 #include "client/backup/system_ports.h"
 
 #include <fmt/format.h>
+#include <sysexits.h>
 #include <unistd.h>
 
 #include <array>
@@ -103,6 +104,8 @@ Result<TrialRestore> SystemPorts::try_restore(const storage::Location& archive) 
   const auto ran =
       RAFTKV_TRY(storage::run_program({.arguments = arguments, .capture_errors = false}));
   if (ran.exit_code == storage::ProgramResult::kNotStarted) return std::unexpected(kNeedsServer);
+  if (ran.exit_code == EX_CONFIG)
+    return std::unexpected(std::string(storage::RestoreJob::kOtherRelease));
   auto report = nlohmann::json::parse(ran.output, nullptr, false);
   if (!report.is_object()) {
     return TrialRestore{.error = fmt::format("the trial restore exited with code {}; note that a "

@@ -1,7 +1,9 @@
 #include "server/restore/commands.h"
 
 #include <fmt/format.h>
+#include <sysexits.h>
 
+#include <algorithm>
 #include <chrono>
 #include <map>
 #include <nlohmann/json.hpp>
@@ -336,8 +338,17 @@ int run_list_backup(const storage::RestoreJob& job) {
 
 }  // namespace
 
-int run_restore_job(const storage::RestoreJob& job) {
-  return job.only_lists ? run_list_backup(job) : run_restore(job);
+int run_restore_job(std::span<const std::string> arguments) {
+  if (const auto job = storage::RestoreJob::decode(arguments))
+    return job->only_lists ? run_list_backup(*job) : run_restore(*job);
+  // Without this report, backup verify of release 1.3 would record the archive as damaged.
+  if (std::ranges::count(arguments, "--print_json") != 0) {
+    print_json(
+        {{"ok", false}, {"error", storage::RestoreJob::kOtherRelease}, {"inconclusive", true}});
+  } else {
+    fmt::print(stderr, "{}\n", storage::RestoreJob::kOtherRelease);
+  }
+  return EX_CONFIG;
 }
 
 }  // namespace raftkv::server

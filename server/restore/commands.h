@@ -6,7 +6,7 @@
 
 namespace raftkv::server {
 
-// Prints the result or the error, and returns the exit code of the CLI.
-int run_restore_job(const storage::RestoreJob& job);
+// Takes an encoded RestoreJob. Prints the result or the error, and returns the CLI's exit code.
+int run_restore_job(std::span<const std::string> arguments);
 
 }  // namespace raftkv::server

@@ -42,18 +42,16 @@ std::vector<std::string> RestoreJob::encode() const {
   return arguments;
 }
 
-Result<RestoreJob> RestoreJob::decode(std::span<const std::string> arguments) {
+std::optional<RestoreJob> RestoreJob::decode(std::span<const std::string> arguments) {
+  if (arguments.empty() || arguments[0] != kFlag) return std::nullopt;
   RestoreJob job;
-  for (const std::string_view argument : arguments) {
+  for (const std::string_view argument : arguments.subspan(1)) {
     bool valid = false;
     for_each_job_field(job, [&](const std::string& name, auto& field) {
       if (argument.starts_with(name + "="))
         valid = decode_job_field(argument.substr(name.size() + 1), field);
     });
-    if (!valid) {
-      return std::unexpected(fmt::format(
-          "invalid argument '{}' after {}; use the raftkv-cli of this release", argument, kFlag));
-    }
+    if (!valid) return std::nullopt;
   }
   return job;
 }

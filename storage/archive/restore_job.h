@@ -4,12 +4,11 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
 #include <vector>
-
-#include "base/error.h"
 
 namespace raftkv::storage {
 
@@ -17,11 +16,17 @@ struct RestoreJob {
   // The server's first argument, which the encoded fields follow.
   static constexpr std::string_view kFlag = "--restore";
   static constexpr std::string_view kNewest = "newest";
+  static constexpr std::string_view kOtherRelease =
+      "raftkv-cli and raftkv-server are of different releases; install both from the same release";
 
+  // Whether the server's first argument announces a job, in the encoding of any release.
+  static bool is_flag(std::string_view argument) {
+    return argument.starts_with(kFlag) || argument.starts_with("--list_backup=");
+  }
   // Returns the server's arguments: kFlag, and `name=value` for each field.
   std::vector<std::string> encode() const;
-  // Takes the arguments after kFlag. Omitted fields keep their defaults.
-  static Result<RestoreJob> decode(std::span<const std::string> arguments);
+  // Omitted fields keep their defaults. Empty for the encoding of another release.
+  static std::optional<RestoreJob> decode(std::span<const std::string> arguments);
 
   std::string from{};  // a backup location, one archive in it, or a data directory
   std::string out{};

@@ -57,9 +57,10 @@ class Refusals(unittest.TestCase):
         self.refused(["--config="], "--config requires a path")
 
     def test_a_restore_for_another_release_of_the_cli_starts_no_node(self):
-        self.refused(["--restore=/backups"], "restore")
+        for flag in "--restore=/backups", "--list_backup=/backups":
+            self.refused([flag], "different releases")
         for argument in "from", "shard=x", "json=1", "speed=9":
-            self.refused(["--restore", argument], argument, "use the raftkv-cli of this release")
+            self.refused(["--restore", argument], "different releases")
 
     def single(self, **changes):
         """Flags for a one-node cluster with free ports and a new data folder. None as a value removes a flag."""

@@ -6,12 +6,13 @@ import pathlib
 import shutil
 import struct
 import subprocess
+import tempfile
 import unittest.mock
 
 import pytest
 
 from tests.harness.archiver import Archiver, archive_in, backup_age, backup_warning, offline, online
-from tests.harness.cluster import Cluster, until
+from tests.harness.cluster import CLI, SERVER, Cluster, patience, until
 from tests.harness.rdb_payloads import crc64
 from tests.integration.cluster.digest_test import alter
 from tests.integration.storage.backup_test import Case, files_of, write
@@ -141,6 +142,20 @@ class Health(Case):
             for lack in ({"TMPDIR": "/nonexistent"}, {"PATH": "/nonexistent"}):
                 failed = offline("backup", "verify", remote, RAFTKV_NODES="{}:{}".format(*cluster.nodes[0].address), **lack)
                 self.assertIn("was not checked", failed["error"])
+                self.assertEqual(backup_warning(cluster), "")
+
+    @unittest.skipUnless("RAFTKV_OLD_SERVER" in os.environ, "needs the previous release in RAFTKV_OLD_SERVER")
+    def test_a_program_of_the_previous_release_does_not_condemn_the_archive(self):
+        old = pathlib.Path(os.environ["RAFTKV_OLD_SERVER"])
+        with Cluster(1) as cluster:
+            self.backup(cluster)
+            for client, server in (CLI, old), (old.with_name("raftkv-cli"), SERVER):
+                mixed = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+                (mixed / "raftkv-server").symlink_to(server)
+                nodes = "--nodes={}:{}".format(*cluster.nodes[0].address)
+                command = [shutil.copy(client, mixed), "backup", "verify", self.archive, nodes]
+                done = subprocess.run(command, capture_output=True, text=True, timeout=patience(60))
+                self.assertTrue(done.returncode == 0 or "different releases" in done.stderr, done)
                 self.assertEqual(backup_warning(cluster), "")
 
     def test_the_records_outlast_a_failover_a_snapshot_and_a_restart(self):
