@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "base/plural.h"
+#include "client/admin/known_error.h"
 #include "client/admin/node_status.h"
 
 namespace raftkv::client {
@@ -73,7 +74,12 @@ Result<std::vector<Target>> Target::open_all(const std::vector<Address>& nodes,
                                              std::chrono::milliseconds timeout) {
   Target given(nodes, timeout);
   // Find the leader first: a follower would answer INFO, not redirect it.
-  RAFTKV_TRY(given.import());
+  if (auto reached = given.import(); !reached) {
+    Error& error = reached.error();
+    if (const std::string_view advice = password_advice(error.text); !advice.empty())
+      error.text = "the cluster replied " + with_advice(error.text, advice);
+    return std::unexpected(std::move(error));
+  }
   const auto reply = RAFTKV_TRY(given.call({"INFO", "raft"}));
   const InfoText info(reply.text);
   std::vector<Target> all;

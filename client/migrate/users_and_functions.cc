@@ -204,7 +204,13 @@ Result<> copy_users(Shards& shards, Target& target, const std::set<std::string>&
   const std::string channels = shards[0].server.is_at_least(6, 2) ? "" : " &*";
   for (const auto& [name, rules] : *theirs) {
     if ((*ours)[name] == rules) continue;
-    if (!may_change(name)) {
+    if (!may_change(name) && rules.starts_with(" off")) {
+      if ((*ours)[name].starts_with(" off")) continue;
+      reporter.warn(
+          fmt::format("user {} is disabled on the source, but enabled in the cluster; disable it "
+                      "with ACL SETUSER after the cutover",
+                      printable_key(name)));
+    } else if (!may_change(name)) {
       reporter.warn(
           fmt::format("user {} was not copied, because the cluster already has a user with that "
                       "name; compare the output of ACL GETUSER on the source and the cluster",

@@ -281,6 +281,22 @@ class Migrations(MigrationTestCase):
             self.assertEqual([client.call("AUTH", *login) == "OK" for login in logins], [False, False, False, True, True])
             self.assertEqual([client.call("SET", key, 1)[:6] for key in ("tmp:1", "app:1")], ["OK", "NOPERM"])
 
+    def test_a_user_that_is_disabled_only_on_the_source_is_reported(self):
+        theirs = self.start_source()
+        for name, state in ("open", "on"), ("closed", "off"):
+            self.ours.call("ACL", "SETUSER", name, state, ">ours")
+            theirs.call("ACL", "SETUSER", name, "off", ">theirs")
+        output = self.migrate().wait_following().output()
+        self.assertIn("'open' is disabled on the source", output)
+        self.assertNotIn("'closed'", output)
+
+    def test_a_refused_login_names_the_cluster(self):
+        self.start_source()
+        self.enterContext(mock.patch.multiple(self.cluster, user="nobody", password="wrong"))
+        source = ("--from", self.source.address)
+        for command in ("migrate", *source), ("compare", *source), *(("migrate", step) for step in ("status", "cutover", "abort")):
+            self.fails("the cluster replied WRONGPASS", *command)
+
     def test_migrate_neither_counts_for_wait_nor_is_chosen_by_a_failover(self):
         theirs = self.start_source("repl-ping-replica-period 3600\n")
         self.migrate().wait_following()
