@@ -47,21 +47,22 @@ PROBES = {
 # The files whose change makes a check due, as Git pathspecs. The checks of the gate run for every release instead.
 GATE = "gate"
 AREAS = {
-    "product": "base client raft resp server storage",
-    "build": "*CMakeLists.txt CMakePresets.json scripts/cmake scripts/packages.txt base/math packaging/tarball",
+    "product": "base client raft resp server storage *CMakeLists.txt scripts/cmake",
+    "build": "*CMakeLists.txt CMakePresets.json scripts/cmake scripts/packages.txt base/math packaging/tarball "
+             "scripts/bootstrap.sh scripts/build.sh scripts/tarball.sh scripts/bench/training.py",
     "changes": "client/changes server/replica/*change* tests/sim/changes",
     "commands": "resp server/command server/lua storage/data tests/compat",
     "consensus": "raft server/replica server/session storage/log tests/linearizability tests/mutants tests/sim",
     "containers": "docker packaging/helm packaging/kubernetes tests/containers tests/kubernetes",
-    "formats": "raft/codec.* server/replica/format storage/archive storage/data/cluster_version.* storage/snapshot tests/formats",
+    "formats": "raft/codec.* server/replica/format server/restore storage/archive storage/data/cluster_version.* storage/snapshot tests/formats",
     "memory": "base/memory* server/replica/memory storage/data storage/snapshot tests/scale tests/soak",
     "migration": "client/import client/migrate client/transfer storage/snapshot/rdb tests/chaos/migration*",
     "models": "tests/model",
-    "network": "base/tls resp server/auth server/http server/net server/peer server/sentinel tests/hostile",
+    "network": "base/tls resp server/auth server/http server/net server/peer server/sentinel server/standalone tests/hostile",
     "parsers": "base/pattern base/text raft/codec.* resp server/lua storage/data/json storage/snapshot/rdb tests/fuzz",
     "shards": "base/shard client/shards server/cluster server/replica/shard tests/chaos/shards* tests/sim/shards",
     "sidecar": "client/proxy server/replica/observers server/session/*sidecar* tests/compat/sidecar_apps tests/sim/proxy",
-    "threads": "server/net server/peer server/process storage/disk storage/log storage/snapshot",
+    "threads": "server/net server/peer server/process server/standalone storage/disk storage/log storage/snapshot",
 }
 # The version is set after the checks have passed.
 VERSION_FILE = "server/command/core/version.h"
@@ -92,17 +93,17 @@ def all_checks():
     releases = dict(re.findall(r"^## (\S+).*\n\s*Released from commit `(\w+)`", changelog, re.MULTILINE))
     for_tests, for_chroot, for_upgrade = ("root", "micromamba"), ("root", "Debian"), ("root", "the Git history")
     both_debians = ("debian:13", "debian:12")
-
-    def with_old_server(version, command):
-        return f"old=$(scripts/dev/old_server.sh {releases[version]}) && RAFTKV_OLD_SERVER=$old {command}"
+    previous, *_, oldest = releases
+    # Sets the variables that name the servers of earlier releases.
+    with_previous = f"old=$(scripts/dev/old_server.sh {releases[previous]} raftkv-cli) && export RAFTKV_OLD_SERVER=$old &&"
+    with_1_1 = f"old=$(scripts/dev/old_server.sh {releases['1.1.0']}) && export RAFTKV_SERVER_1_1=$old &&"
 
     def simulator(name, area, flags, *seeds):
         command = f"build/raftkv-sim {flags} --seeds {{}} --start $((RANDOM * 100000 + 1))"
         return Check(name, area, f"scripts/build.sh release raftkv-sim && {command}", sizes=seeds)
 
     yield Check("tests", GATE, "scripts/test.sh --quick --ci --timing", for_tests, images=both_debians)
-    # A case in fencing_test.py needs a server that lacks a feature of 1.2.
-    yield Check("long-tests", "product", with_old_server("1.1.0", "scripts/test.sh --long"),
+    yield Check("long-tests", "product", f"{with_previous} {with_1_1} scripts/test.sh --long",
                 (*for_tests, "the Git history", "cgroup v1 or RAFTKV_CGROUP"), images=both_debians)
     yield Check("pgo", "build", "scripts/test.sh --quick --ci --timing --pgo", for_tests)
     yield Check("asan", GATE, "scripts/test.sh --quick --ci --asan", for_tests)
@@ -146,13 +147,12 @@ def all_checks():
     yield Check("migration-writes", "migration", "scripts/dev/migration.sh writes --commands {}", sizes=(1000000, 300000))
     yield Check("migration-resharded", "migration", "scripts/dev/migration.sh resharded --runs {}", sizes=(30, 15))
 
-    previous, *_, oldest = releases
     for version, commit in releases.items():
         yield Check(f"upgrade-{version}", {previous: GATE, oldest: "product"}.get(version, "formats"),
                     f"scripts/dev/upgrade.sh --from {commit} --minutes {{}} --shards --secure --backup", for_upgrade, (10, 7))
     yield Check("upgrade-sidecar", "sidecar", "scripts/dev/upgrade.sh --sidecar --secure --minutes 5", for_upgrade)
-    rollback = "scripts/test.sh --long storage/every_file operations/redis_files -- -k 'Rollback or previous_release'"
-    yield Check("rollback", "product", with_old_server(previous, rollback), for_upgrade)
+    rollback = "scripts/test.sh --long storage/every_file operations/redis_files operations/replace_redis storage/backup_health"
+    yield Check("rollback", "product", f"{with_previous} {rollback} -- -k 'rollback or previous_release'", for_upgrade)
 
     yield Check("redis-suite", GATE, "scripts/dev/redis_suite.sh", ("Debian",))
     yield Check("redis-suite-sidecar", "sidecar", "scripts/dev/redis_suite.sh --sidecar", ("Debian",))
@@ -224,12 +224,10 @@ def runs_of(check):
     return [run for line in lines if (run := Run(**json.loads(line))).name == check.name]
 
 
-def verdict(runs, commit, form):
+def verdict(runs, form):
     """A failure cancels earlier passes. A full pass counts for both forms, but a short pass does not cancel a full failure."""
     passed, failed = set(), set()
     for run in runs:
-        if commit is None or run.commit != commit:
-            continue
         if run.passed:
             passed |= {run.form, "short"}
             failed -= passed
@@ -239,6 +237,10 @@ def verdict(runs, commit, form):
     return "FAILED" if failed else "passed" if form in passed else "not run"
 
 
+def runs_at(commit, check):
+    return [run for run in runs_of(check) if commit and run.commit == commit]
+
+
 def recorded_runs_of(check):
     """The pass that the record of the latest release lists, if any."""
     rows = re.findall(r"^\| `(\w+)` \|(.*)", RECORD.read_text(), re.MULTILINE) if RECORD.exists() else []
@@ -246,15 +248,24 @@ def recorded_runs_of(check):
             for commit, cell in rows for name, form in re.findall(r"`([^`]+)`(?: \((short)\))?", cell) if name == check.name]
 
 
+def valid_runs(check):
+    """The runs whose result still holds for this tree."""
+    if check.area == GATE:
+        return runs_at(clean_commit(), check)
+    return [run for run in recorded_runs_of(check) + runs_of(check) if run.commit and is_unchanged(check.paths(), run.commit)]
+
+
 def covering_run(check):
     """The pass that is still valid for this tree, or None if the check is due."""
-    runs = runs_of(check)
-    if check.area == GATE:
-        candidates = [run for run in runs if run.commit == clean_commit()]
-    else:
-        runs = recorded_runs_of(check) + runs
-        candidates = [run for run in runs if run.commit and is_unchanged(check.paths(), run.commit)]
-    return candidates[-1] if candidates and verdict(runs, candidates[-1].commit, "short") == "passed" else None
+    runs = valid_runs(check)
+    return runs[-1] if verdict(runs, "short") == "passed" else None
+
+
+def status(check, short):
+    """The verdict at this commit. A failure at another commit stands while the check's area is unchanged."""
+    if verdict(valid_runs(check), "short") == "FAILED":
+        return "FAILED"
+    return verdict(runs_at(clean_commit(), check), check.form(short))
 
 
 def is_unchanged(paths, commit):
@@ -364,7 +375,7 @@ def run_checks(checks, short, again):
             sys.exit("release checks are already running in this checkout")
         for number, check in enumerate(checks, 1):
             print(f"[{number}/{len(checks)}] {check.name}: ", end="")
-            if not again and verdict(runs_of(check), clean_commit(), check.form(short)) == "passed":
+            if not again and status(check, short) == "passed":
                 print("already passed at this commit")
             elif missing := missing_needs(check):
                 print(f"not run: needs {', '.join(missing)}")
@@ -373,14 +384,15 @@ def run_checks(checks, short, again):
     return failed
 
 
-def remarks(check, runs, commit):
+def remarks(check, runs):
     if missing := missing_needs(check):
         yield f"needs {', '.join(missing)}"
     if runs and not runs[-1].commit:
         yield "last run on a modified tree"
     # A check that passed only on a repeat keeps showing its failure.
+    valid = valid_runs(check)
     for run in runs:
-        if not run.passed and (run is runs[-1] or (commit and run.commit == commit)):
+        if not run.passed and (run is runs[-1] or run in valid):
             yield f"failed in {run.log}"
 
 
@@ -390,9 +402,9 @@ def report(checks, short, just_failed=()):
     print(f"{'check':26}{'at ' + commit[:8] if commit else 'modified tree':15}last passed")
     for check in checks:
         runs = runs_of(check)
-        verdicts.append("FAILED" if check in just_failed else verdict(runs, commit, check.form(short)))
+        verdicts.append("FAILED" if check in just_failed else status(check, short))
         last = next((f"{run.commit[:8]} ({run.form})" for run in reversed(runs) if run.passed and run.commit), "never")
-        print(f"{check.name:26}{verdicts[-1]:15}{last:18}{'; '.join(remarks(check, runs, commit))}".rstrip())
+        print(f"{check.name:26}{verdicts[-1]:15}{last:18}{'; '.join(remarks(check, runs))}".rstrip())
     print(", ".join(f"{verdicts.count(word)} {word.lower()}" for word in ("passed", "FAILED", "not run")))
     return 1 if "FAILED" in verdicts else 3 if "not run" in verdicts else 0
 
@@ -414,9 +426,11 @@ def parse_options(checks):
     action.add_argument("--record", action="store_true", help=f"only write {RECORD}, once the gate has passed")
     options = parser.parse_intermixed_args()
     options.short |= options.gate or options.due
+    if options.gate or options.due:
+        checks = [check for check in checks if (check.area == GATE) == options.gate]
     for pattern in options.names:
         if not any(fnmatch.fnmatch(check.name, pattern) for check in checks):
-            parser.error(f"there is no check '{pattern}'; --list names them")
+            parser.error(f"there is no check '{pattern}' in this selection; --list names them")
     return options
 
 

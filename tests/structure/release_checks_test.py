@@ -159,6 +159,7 @@ class TheRunner(unittest.TestCase):
         self.checks.append(Check("bad", "consensus", "false"))
         self.expect(0, "camp*")
         self.assertIn("there is no check 'typo'", self.expect(2, "campaign", "typo"))
+        self.assertIn("there is no check 'campaign'", self.expect(2, "--gate", "campaign"))
 
     def test_a_check_requires_its_prerequisites_and_ignores_other_builds(self):
         self.checks = [Check("environment", "consensus", "[[ $RAFTKV_REQUIRE_PREREQUISITES == 1 && ! -v RAFTKV_BUILD_DIR ]]")]
@@ -201,6 +202,16 @@ class TheRunner(unittest.TestCase):
         self.expect(1)
         self.change("README.md")
         self.assertEqual(self.due(), ["campaign"])
+
+    def test_a_short_pass_at_a_later_commit_does_not_clear_a_full_failure(self):
+        self.shell("touch build/broken")
+        self.expect(1)
+        self.shell("rm build/broken")
+        self.change("README.md")
+        self.assertIn("failed in build-checks/campaign.1.log", self.expect(1, "--due"))
+        self.assertEqual(self.due(), ["campaign"])
+        self.expect(0)
+        self.assertEqual(self.due(), [])
 
     def test_the_record_needs_the_gate_and_tells_another_clone_what_is_due(self):
         self.checks = [CAMPAIGN, Check("never", "models", "true"), Check("tests", GATE, "true")]

@@ -384,9 +384,9 @@ class DryRuns(RunbookTestCase):
         nodes = [self.sharded.start_shard(number, [self.restore(number)]).node_list for number in (1, 2)]
         self.assertIn("stop all old nodes", self.must(f"shards create {' '.join(nodes)} --dry_run"))
 
-    @skipUnless("RAFTKV_OLD_SERVER" in os.environ, "RAFTKV_OLD_SERVER must name the server of release 1.1")
+    @skipUnless("RAFTKV_SERVER_1_1" in os.environ, "RAFTKV_SERVER_1_1 must name the server of release 1.1")
     def test_a_dry_run_that_an_old_leader_lacks_is_explained(self):
-        with mock.patch("tests.harness.cluster.SERVER", os.environ["RAFTKV_OLD_SERVER"]):
+        with mock.patch("tests.harness.cluster.SERVER", os.environ["RAFTKV_SERVER_1_1"]):
             self.start(2)
         self.refused("changes create events --parts=2 --dry_run", "release 1.2 or later")
 
