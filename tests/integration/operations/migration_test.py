@@ -283,12 +283,12 @@ class Migrations(MigrationTestCase):
 
     def test_a_user_that_is_disabled_only_on_the_source_is_reported(self):
         theirs = self.start_source()
-        for name, state in ("open", "on"), ("closed", "off"):
+        for name, state in ("own", "on"), ("gone", "off"):
             self.ours.call("ACL", "SETUSER", name, state, ">ours")
             theirs.call("ACL", "SETUSER", name, "off", ">theirs")
         output = self.migrate().wait_following().output()
-        self.assertIn("'open' is disabled on the source", output)
-        self.assertNotIn("'closed'", output)
+        self.assertIn("'own' is disabled on the source", output)
+        self.assertNotIn("'gone'", output)
 
     def test_a_refused_login_names_the_cluster(self):
         self.start_source()
