@@ -25,7 +25,7 @@ void repeat_after_timeout(int signal) {
     timer_settime(timer, 0, &timeout, nullptr);
 }
 
-[[maybe_unused]] void report_fatal_signal(int signal) {
+void report_fatal_signal(int signal) {
   repeat_after_timeout(signal);
   flush_log_at_crash();
   if (const char* name = RunningCommand::name()) {
@@ -41,13 +41,13 @@ void repeat_after_timeout(int signal) {
 
 void install_crash_handler(bool (*flush_log)()) {
   flush_log_at_crash = flush_log;
-#if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
   struct sigaction action{};
   action.sa_handler = report_fatal_signal;
   action.sa_flags = static_cast<int>(SA_RESETHAND | SA_NODEFER);
-  for (const int signal : {SIGSEGV, SIGBUS, SIGABRT, SIGFPE, SIGILL}) {
-    sigaction(signal, &action, nullptr);
-  }
+  // Sanitizers report the other signals, but the message of a failed check is still in the queue.
+  sigaction(SIGABRT, &action, nullptr);
+#if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
+  for (const int signal : {SIGSEGV, SIGBUS, SIGFPE, SIGILL}) sigaction(signal, &action, nullptr);
 #endif
 }
 

@@ -11,7 +11,7 @@ from unittest import mock
 
 import pytest
 
-from tests.harness.cluster import SANITIZED, Cluster, Node, patience, until
+from tests.harness.cluster import Cluster, Node, patience, until
 
 
 class NodeWithPipe(Node):
@@ -56,8 +56,7 @@ class BlockedOutput(unittest.TestCase):
 
     @pytest.mark.timing  # the node waits only 1 s for the reader
     def test_a_reader_that_resumes_gets_the_last_lines_of_an_exit_or_a_crash(self):
-        # A sanitized build has no crash handler that would wait for the reader.
-        for number in [signal.SIGTERM] if SANITIZED else [signal.SIGTERM, signal.SIGABRT]:
+        for number in signal.SIGTERM, signal.SIGABRT:
             with self.subTest(number), cluster_with_pipes(1) as cluster:
                 (node,) = cluster.nodes
                 log(node, "the last words")
