@@ -242,9 +242,22 @@ void StreamShadow::after_entry(const State& state) {
   newest_deleted_ = size == 0 ? head.last_id.seq : std::max(first.seq - 1, head.max_deleted_id.seq);
   client_trimmed_ = entry_has_write_ = false;
   if (!rule_) return;
-  totals_.moved_rules += std::exchange(owner_, &state) != &state;
+  if (owner_ != &state) change_owner(state);
   compare_all_keys(state);
   end_item();
+}
+
+// A handoff preserves Unix times, but the two shards' log times differ after a clock reset in one.
+void StreamShadow::change_owner(const State& state) {
+  ++totals_.moved_rules;
+  const auto shift = state.unix_epoch() - std::exchange(owner_, &state)->unix_epoch();
+  if (shift == 0) return;
+  for (auto& [key, image] : copy_) {
+    if (image.expiry != data::kNoExpiry) image.expiry += shift;
+    // The digest of a hash includes the expire times of its fields.
+    const data::Entry* entry = state.keyspace(plan_.database).find_stored(key);
+    if (image.type == data::Type::kHash && entry != nullptr) image.hash = Image::of(*entry).hash;
+  }
 }
 
 // No shard may serve a key of the rule's range without that rule and its stream.

@@ -91,6 +91,7 @@ class StreamShadow {
   void check_value(const State& state, const ChangeEvent& event, const Image& image) const;
   bool may_omit_expired_values(const State& state) const;
   void check_place_in_item(const ChangeEvent& event);
+  void change_owner(const State& state);
   void check_rule(const State& state) const;
   void end_item();
   void require(bool condition, std::string_view what, std::string_view key = "") const;
