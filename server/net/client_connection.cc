@@ -344,7 +344,7 @@ bool ClientConnection::execute_next(std::string_view& input) {
       break;
   }
   // The command may have been delayed until after the client had left, so the element that it would
-  // take may be newer than that. Any later input is suspect too: it may have waited in the socket.
+  // take may be newer than that. This includes input that has waited in the socket.
   if (was_queued_ && would_pop(sink_->state(), parser.args()) && has_client_left()) [[unlikely]] {
     no_more_requests();
     return false;
@@ -761,6 +761,8 @@ void ClientConnection::close() {
 void ClientConnection::housekeep() {
   const uint64_t now = uv_now(context_.loop);
   output_.account_sent(sink_->state());
+  // The delay is over, so later commands need no extra lookup in would_pop().
+  if (was_queued_ && !is_execution_paused() && !has_client_left()) was_queued_ = false;
   if (sink_->state().guesses_passwords) end_pause_after_guess(now);
   if (!logged_in_ && socket_) socket_bytes_ = queued_bytes(socket_->socket().descriptor());
   account_memory();  // TLS may have buffered a part of a record

@@ -206,7 +206,7 @@ class ClientConnection final : public SessionOwner, public Stranger, private Dup
   bool resume_ = false;          // may_resume() was called after that
   bool throttled_ = false;       // execution stopped at a limit, with input left
   bool logged_in_ = false;       // or needs no password. Stays true after RESET
-  bool was_queued_ = false;      // it has ever waited in the overload queue
+  bool was_queued_ = false;      // it has recently waited in the overload queue
   bool delayed_ = false;         // it counts for ConnectionContext::delayed_subscribers
   bool awaits_replies_ = false;  // its unsent output may have replies, and not only messages
   bool awaits_room_ = false;

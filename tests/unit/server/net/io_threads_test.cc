@@ -97,32 +97,6 @@ TEST_F(IoThreadsTest, EachSideLearnsThatTheOtherHasClosed) {
   EXPECT_FALSE(killed.was_reset);
 }
 
-TEST_F(IoThreadsTest, AClientThatLeavesWhileItIsQueuedPopsNoElement) {
-  options_.buffer_bytes_max = 4 << 20;
-  start();
-  constexpr size_t kClients = 10;
-  Socket& worker = connect_to_thread();
-  for (size_t i = 0; i < kClients; ++i) connect();
-  // Input memory is scarce, so the end of the worker's input stays unread in its stream.
-  connect().send("*1\r\n$2000000\r\n" + std::string(1'500'000, 'a'));
-  ASSERT_TRUE(until([&] { return listener_->buffers().total > 1'500'000; }));
-  worker.send(request({"SPIN", "200"}));  // so its next command waits behind all others
-  ASSERT_TRUE(until([&] { return world_.executed.size() == 1; }));
-  for (size_t i = 1; i <= kClients; ++i) {
-    sockets_[i]->send(request({"SPIN", "30"}) + request({"SPIN", "30"}));
-    sockets_[i]->step();
-  }
-  ASSERT_TRUE(until([&] { return world_.executed.size() > 3; }));
-  worker.send(request({"ECHO", std::string(3000, 'a')}));
-  worker.step();
-  ASSERT_TRUE(until([&] { return world_.executed.size() > 5; }));
-  worker.send(request({"BLPOP", "jobs", "0"}));
-  worker.step();
-  worker.close();
-  ASSERT_TRUE(until([&] { return listener_->size() == kClients + 1; }));
-  for (const auto& command : world_.executed) EXPECT_NE(command[0], "BLPOP");
-}
-
 TEST_F(IoThreadsTest, AConnectionThatEndsInOrderStaysUntilItsThreadHasSentTheReplies) {
   constexpr size_t kBytes = 900'000;  // fits into the stream's window
   start();

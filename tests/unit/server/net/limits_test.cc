@@ -165,30 +165,65 @@ TEST_F(ListenerLimitsTest, RepliesThatAreSlowToSendTakeManyTurns) {
   EXPECT_LE(most, kClients / 4);
 }
 
-TEST_F(ListenerLimitsTest, AClientThatLeavesWhileItIsQueuedPopsNoElement) {
-  options_.buffer_bytes_max = 4 << 20;
-  start();
-  constexpr size_t kClients = 10;
-  Socket& worker = connect();
-  for (size_t i = 0; i < kClients; ++i) connect();
-  // Input memory is scarce, so the listener does not read as far as the end of the worker's input.
-  connect().send("*1\r\n$2000000\r\n" + std::string(1'500'000, 'a'));
-  ASSERT_TRUE(until([&] { return listener_->buffers().total > 1'500'000; }));
-  worker.send(request({"SPIN", "200"}));  // so its next command waits behind all others
-  ASSERT_TRUE(until([&] { return world_.executed.size() == 1; }));
-  for (size_t i = 1; i <= kClients; ++i) {
-    sockets_[i]->send(request({"SPIN", "30"}) + request({"SPIN", "30"}));
-    sockets_[i]->step();
+// The parameter says whether the worker's socket is in an I/O thread.
+class QueuedWorkerTest : public ListenerTest, public testing::WithParamInterface<bool> {
+ protected:
+  static constexpr size_t kClients = 10;
+
+  // Returns a client that waits in the overload queue, and is not read any further.
+  Socket& queue_worker() {
+    options_.buffer_bytes_max = 4 << 20;
+    options_.io_threads = GetParam() ? 3 : 1;
+    options_.io_threads_clients_min = 1;
+    start();
+    Socket& worker = connect();
+    const int descriptor = world_.sinks.back()->state().fd;
+    for (int i = 0; i < 3; ++i) {
+      worker.send(request({"ECHO", "hello"}));
+      EXPECT_TRUE(answers(worker, bulk("hello")));
+      worker.incoming.clear();
+    }
+    EXPECT_EQ(world_.sinks.back()->state().fd != descriptor, GetParam());
+    world_.executed.clear();
+    for (size_t i = 0; i < kClients; ++i) connect();
+    // Scarce input memory limits the read-ahead.
+    connect().send("*1\r\n$2000000\r\n" + std::string(1'500'000, 'a'));
+    EXPECT_TRUE(until([&] { return listener_->buffers().total > 1'500'000; }));
+    worker.send(request({"SPIN", "200"}));  // so its next command waits behind all others
+    EXPECT_TRUE(until([&] { return world_.executed.size() == 1; }));
+    for (size_t i = 1; i <= kClients; ++i) {
+      sockets_[i]->send(request({"SPIN", "30"}) + request({"SPIN", "30"}));
+      sockets_[i]->step();
+    }
+    EXPECT_TRUE(until([&] { return world_.executed.size() > 3; }));
+    worker.send(request({"ECHO", std::string(3000, 'a')}));
+    worker.step();
+    EXPECT_TRUE(until([&] { return world_.executed.size() > 5; }));
+    return worker;
   }
-  ASSERT_TRUE(until([&] { return world_.executed.size() > 3; }));
-  worker.send(request({"ECHO", std::string(3000, 'a')}));
-  worker.step();
-  ASSERT_TRUE(until([&] { return world_.executed.size() > 5; }));
-  worker.send(request({"BLPOP", "jobs", "0"}));
-  worker.step();
-  worker.close();
-  ASSERT_TRUE(until([&] { return listener_->size() == kClients + 1; }));
-  for (const auto& command : world_.executed) EXPECT_NE(command[0], "BLPOP");
+
+  // Returns whether the command was executed.
+  bool pop_and_leave(Socket& worker) {
+    worker.send(request({"BLPOP", "jobs", "0"}));
+    worker.step();
+    worker.close();
+    EXPECT_TRUE(until([&] { return listener_->size() == kClients + 1; }));
+    return std::ranges::any_of(world_.executed,
+                               [](const auto& args) { return args[0] == "BLPOP"; });
+  }
+};
+INSTANTIATE_TEST_SUITE_P(IoThread, QueuedWorkerTest, testing::Bool());
+
+TEST_P(QueuedWorkerTest, PopsNoElementAfterItHasLeft) {
+  EXPECT_FALSE(pop_and_leave(queue_worker()));
+}
+
+TEST_P(QueuedWorkerTest, IsAnOrdinaryClientAfterTheOverload) {
+  Socket& worker = queue_worker();
+  ASSERT_TRUE(until([&] { return world_.executed.size() == 2 * kClients + 2; }));
+  const uint64_t after_housekeeping_ms = now_ms() + 2500;
+  ASSERT_TRUE(until([&] { return now_ms() >= after_housekeeping_ms; }));
+  EXPECT_TRUE(pop_and_leave(worker));
 }
 
 TEST_F(ListenerLimitsTest, ATurnEndsWhenItsRepliesTakeMuchMemory) {
