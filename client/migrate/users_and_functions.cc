@@ -159,6 +159,32 @@ Result<> set_user(Target& target, const std::string& name, const std::string& ru
       printable_key(name), set.error().text, escape_name(name)));
 }
 
+// `theirs` and `ours` are the user's rules on the source and in the cluster.
+void warn_not_copied(Reporter& reporter, const std::string& name, std::string_view theirs,
+                     std::string_view ours) {
+  const auto is_disabled = [](std::string_view rules) { return rules.starts_with(" off"); };
+  const auto is_open = [&](std::string_view rules) {
+    return !is_disabled(rules) && rules.contains(" nopass");
+  };
+  if (!is_disabled(theirs)) {
+    reporter.warn(
+        fmt::format("user {} was not copied, because the cluster already has a user with that "
+                    "name; compare the output of ACL GETUSER on the source and the cluster",
+                    printable_key(name)));
+  } else if (!is_disabled(ours)) {
+    reporter.warn(
+        fmt::format("user {} is disabled on the source, but enabled in the cluster; after the "
+                    "cutover, log in as another administrator and disable it with ACL SETUSER",
+                    printable_key(name)));
+  }
+  if (name == "default" && is_open(ours) && !is_open(theirs)) {
+    reporter.warn(
+        "WARNING: the source requires a password, but the cluster does not. Before the cutover, "
+        "run ACL SETUSER default >PASSWORD on the cluster. Then restart 'raftkv-cli migrate' with "
+        "that password in RAFTKV_PASSWORD");
+  }
+}
+
 }  // namespace
 
 Result<> copy_functions(Shards& shards, Target& target, bool dry_run) {
@@ -204,23 +230,8 @@ Result<> copy_users(Shards& shards, Target& target, const std::set<std::string>&
   const std::string channels = shards[0].server.is_at_least(6, 2) ? "" : " &*";
   for (const auto& [name, rules] : *theirs) {
     if ((*ours)[name] == rules) continue;
-    if (!may_change(name) && rules.starts_with(" off")) {
-      if ((*ours)[name].starts_with(" off")) continue;
-      reporter.warn(
-          fmt::format("user {} is disabled on the source, but enabled in the cluster; disable it "
-                      "with ACL SETUSER after the cutover",
-                      printable_key(name)));
-    } else if (!may_change(name)) {
-      reporter.warn(
-          fmt::format("user {} was not copied, because the cluster already has a user with that "
-                      "name; compare the output of ACL GETUSER on the source and the cluster",
-                      printable_key(name)));
-      if (name == "default" && !rules.contains("nopass") && (*ours)[name].contains("nopass")) {
-        reporter.warn(
-            "WARNING: the source requires a password, but the cluster does not. Before the "
-            "cutover, run ACL SETUSER default >PASSWORD on the cluster. Then restart 'raftkv-cli "
-            "migrate' with that password in RAFTKV_PASSWORD");
-      }
+    if (!may_change(name)) {
+      warn_not_copied(reporter, name, rules, (*ours)[name]);
     } else if (auto set = set_user(target, name, rules + channels, dry_run); !set) {
       return set;
     }

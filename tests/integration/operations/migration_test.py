@@ -290,6 +290,18 @@ class Migrations(MigrationTestCase):
         self.assertIn("'own' is disabled on the source", output)
         self.assertNotIn("'gone'", output)
 
+    def test_a_cluster_without_a_password_is_reported_if_the_source_requires_a_login(self):
+        theirs = self.start_source()
+        theirs.call("ACL", "SETUSER", "mover", "on", ">other", "~*", "&*", "+@all")
+        theirs.call("AUTH", "mover", "other")
+        self.enterContext(mock.patch.dict(os.environ, RAFTKV_FROM_PASSWORD="other"))
+        for rules, is_reported in ("on >secret", True), ("off >secret", True), ("off nopass", True), ("on nopass -get", False):
+            with self.subTest(rules):
+                theirs.call("ACL", "SETUSER", "default", *rules.split())
+                done = self.cluster.run_cli("migrate", "--from", self.source.address, "--from_user", "mover", "--dry_run")
+                self.assertEqual(done.returncode, 0, done)
+                self.assertEqual("the source requires a password, but the cluster does not" in done.stderr, is_reported, done)
+
     def test_a_refused_login_names_the_cluster(self):
         self.start_source()
         self.enterContext(mock.patch.multiple(self.cluster, user="nobody", password="wrong"))
