@@ -278,6 +278,8 @@ def write_record(checks):
     runs = {check: covering_run(check) for check in checks}
     if missing := [check.name for check, run in runs.items() if check.area == GATE and not run]:
         sys.exit(f"the gate has not passed at this commit: {', '.join(missing)}. Commit any changes, and run --gate")
+    if failed := [check.name for check in checks if status(check, short=True) == "FAILED"]:
+        sys.exit(f"these checks have failed: {', '.join(failed)}. Fix the cause, and run them again")
     rows = {}
     for check, run in sorted(runs.items(), key=lambda item: (item[0].area != GATE, not item[1])):
         cell = f"`{check.name}`" + (" (short)" if run and run.form == "short" else "")
@@ -428,6 +430,8 @@ def parse_options(checks):
     options.short |= options.gate or options.due
     if options.gate or options.due:
         checks = [check for check in checks if (check.area == GATE) == options.gate]
+    elif options.night is not None:
+        checks = rotation(checks, options.night)
     for pattern in options.names:
         if not any(fnmatch.fnmatch(check.name, pattern) for check in checks):
             parser.error(f"there is no check '{pattern}' in this selection; --list names them")

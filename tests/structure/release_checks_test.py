@@ -160,6 +160,7 @@ class TheRunner(unittest.TestCase):
         self.expect(0, "camp*")
         self.assertIn("there is no check 'typo'", self.expect(2, "campaign", "typo"))
         self.assertIn("there is no check 'campaign'", self.expect(2, "--gate", "campaign"))
+        self.assertIn("there is no check 'campaign'", self.expect(2, "--night", "1", "campaign"))
 
     def test_a_check_requires_its_prerequisites_and_ignores_other_builds(self):
         self.checks = [Check("environment", "consensus", "[[ $RAFTKV_REQUIRE_PREREQUISITES == 1 && ! -v RAFTKV_BUILD_DIR ]]")]
@@ -227,6 +228,13 @@ class TheRunner(unittest.TestCase):
         self.assertEqual(self.due(), ["never"])
         self.change("raft/node.cc")
         self.assertEqual(self.due(), ["campaign", "never"])
+
+    def test_no_record_is_written_while_a_check_is_failing(self):
+        self.checks = [Check("bad", "models", "false"), Check("tests", GATE, "true")]
+        self.change(RECORD)
+        self.expect(1)
+        self.assertIn("these checks have failed: bad", self.expect(1, "--record"))
+        self.assertEqual(self.shell("git status --porcelain"), "")
 
     def test_an_interrupted_check_cleans_up_and_leaves_no_daemon(self):
         self.check_interrupt()
