@@ -221,9 +221,10 @@ TEST_F(ClientMemoryTest, ARequestThatFitsWaitsForTheEndOfAShortage) {
   heap_reserve::report_shortage();
   loop_.turns(5);
   client.send(request({"ECHO", "done", std::string(5 << 20, 'a')}));
+  ASSERT_TRUE(until([&] { return stats_.memory_waits != 0; }));
   const uint64_t began_ms = now_ms();
   ASSERT_TRUE(until([&] { return now_ms() > began_ms + 500; }));
-  EXPECT_EQ(stats_.memory_waits, 1u);
+  EXPECT_EQ(client.incoming, "");
   EXPECT_EQ(stats_.evicted_clients, 0u);
 }
 

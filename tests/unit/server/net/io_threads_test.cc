@@ -106,6 +106,7 @@ TEST_F(IoThreadsTest, AConnectionThatEndsInOrderStaysUntilItsThreadHasSentTheRep
   ASSERT_EQ(setsockopt(descriptor(), SOL_SOCKET, SO_SNDBUF, &send_buffer, sizeof send_buffer), 0);
   client.reading = false;
   client.send(request({"BIG", std::to_string(kBytes)}) + request({"QUIT"}));
+  ASSERT_TRUE(until([&] { return listener_->buffers().total > kBytes / 2; }));
   const uint64_t later_ms = now_ms() + 2500;
   ASSERT_TRUE(until([&] { return now_ms() >= later_ms; }));
   EXPECT_EQ(world_.sinks.size(), 1U);
