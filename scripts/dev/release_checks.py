@@ -412,6 +412,7 @@ def report(checks, short, just_failed=()):
 
 
 def parse_options(checks):
+    """Returns the options, and the checks that they select."""
     parser = argparse.ArgumentParser("scripts/test.sh --release", description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("names", nargs="*", metavar="NAME", help="a check, or a pattern such as 'chaos*'; default: all checks")
     parser.add_argument("--short", action="store_true", help="use the short form of each campaign, about ten minutes on two cores")
@@ -435,24 +436,14 @@ def parse_options(checks):
     for pattern in options.names:
         if not any(fnmatch.fnmatch(check.name, pattern) for check in checks):
             parser.error(f"there is no check '{pattern}' in this selection; --list names them")
-    return options
+    checks = [check for check in checks if any(fnmatch.fnmatch(check.name, pattern) for pattern in options.names or ["*"])]
+    return options, [check for check in checks if not (options.due and covering_run(check))]
 
 
-def select(checks, options):
-    if options.gate:
-        checks = [check for check in checks if check.area == GATE]
-    elif options.due:
-        checks = [check for check in checks if check.area != GATE and not covering_run(check)]
-    elif options.night is not None:
-        checks = rotation(checks, options.night)
-    return [check for check in checks if any(fnmatch.fnmatch(check.name, pattern) for pattern in options.names or ["*"])]
-
-
-def main(checks):
-    options = parse_options(checks)
+def main(known_checks):
+    options, checks = parse_options(known_checks)
     if options.record:
-        return write_record(checks)
-    checks = select(checks, options)
+        return write_record(known_checks)
     if options.matrix:
         print(json.dumps([{"name": check.name, "image": image, "runner": check.runner} for check in checks for image in check.images]))
         return 0
