@@ -6,6 +6,7 @@
 #include <cmath>
 
 #include "base/memory_ceiling.h"
+#include "server/command/json/regex.h"
 #include "storage/data/json/patch.h"
 #include "storage/data/json/text.h"
 #include "tests/support/json_calls.h"
@@ -328,12 +329,19 @@ TEST_F(JsonCommands, PatternsAreChargedForTheirWork) {
 
 TEST_F(JsonCommands, PerlClassesAreUnicodeAsInRedis) {
   store(R"(["é_1","a","٣","\u2003","€"])");
-  expect_matches({{R"($[?@=~'^\\w{1,128}$'])", R"(["é_1","a","٣"])"},
+  expect_matches({{R"($[?@=~'^\\w+$'])", R"(["é_1","a","٣"])"},
                   {R"($[?@=~'^[^\\W\\d]'])", R"(["é_1","a"])"},
                   {R"($[?@=~'^[][:upper:]\\d-]$'])", R"(["٣"])"},
                   {R"($[?@=~'\\W'&&@=~'[\\S]'])", R"(["€"])"},
                   {R"($[?@=~'^\\s$'])", "[\"\u2003\"]"},
                   {R"($[?@=~'\\\\w'])", "[]"}});
+}
+
+// Not through a command, because on an emulator the compilation exceeds the CPU time limit.
+TEST(JsonRegex, ALongRepetitionOfAUnicodeClassFitsTheMemoryLimit) {
+  const json::Regex regex(R"(^\w{1,128}$)", json::Regex::Syntax::kRedis);
+  EXPECT_TRUE(regex.matches_part_of(json_repeated("é", 128)));
+  EXPECT_FALSE(regex.matches_part_of(json_repeated("é", 129)));
 }
 
 TEST_F(JsonCommands, ThePathFormsOfNewerReleasesAreErrors) {
