@@ -10,6 +10,7 @@
 #include "server/command/config/shared_setting.h"
 #include "server/command/connection/client_command.h"
 #include "server/command/connection/connection_commands.h"
+#include "server/command/core/local_text.h"
 #include "server/command/pubsub/handlers.h"
 #include "server/replica/execute/only_reads.h"
 #include "server/replica/replica.h"
