@@ -5,10 +5,15 @@
 # The server is optimized by a profile. --build-arg DEB_BUILD_OPTIONS=nopgo selects the ordinary build, which is quicker.
 # --build-context packages=DIRECTORY installs existing packages for Debian 13 instead of compiling, as a release does.
 ARG BASE=debian:13-slim
+# Any image with /bin/micromamba, which installs the compiler.
+ARG MICROMAMBA=mambaorg/micromamba:2
+FROM ${MICROMAMBA} AS micromamba
+
 FROM ${BASE} AS build
+COPY --from=micromamba /bin/micromamba /usr/local/bin/
 WORKDIR /src
-COPY scripts/packages.txt scripts/lib.sh scripts/bootstrap.sh scripts/
-RUN scripts/bootstrap.sh build pgo package && rm -rf /var/lib/apt/lists/*
+COPY scripts/packages.txt scripts/lib.sh scripts/bootstrap.sh scripts/toolchain.sh scripts/
+RUN scripts/toolchain.sh gcc cmake && scripts/bootstrap.sh build pgo package && rm -rf /var/lib/apt/lists/*
 COPY . .
 ARG DEB_BUILD_OPTIONS=
 # The build directory has gigabytes, which an engine would store with this step.

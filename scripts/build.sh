@@ -32,12 +32,13 @@ if ! cmake --preset "$preset" >"$log" 2>&1; then
 (details: $ROOT/$log)
 
 apt is not available. Install the following, including development headers, with your package manager:
-  g++ 12 or clang 19, CMake 3.25, RocksDB 7.8, Boost 1.81, glog 0.6, OpenSSL 3 (minimum versions); Ninja, pkg-config,
+  GCC 16, CMake 4.4, RocksDB 7.8, Boost 1.81, glog 0.6, OpenSSL 3 (minimum versions); Ninja, pkg-config,
   libuv, gflags, hiredis, fmt, Abseil, RE2, xxHash, jemalloc, ISA-L, liblzf, Lua 5.1 with Lua BitOp, nlohmann/json,
   GoogleTest
 Alternatively, use a release tarball, which needs no libraries, or run in containers: $COMPOSE_ADVICE"
   cat "$log" >&2
-  die "cmake could not configure $dir (delete the directory if it was created by a different generator)"
+  die "could not configure $dir/. The build requires GCC 16 and CMake 4.4 (see scripts/toolchain.sh --help).
+If $dir/ was created with another compiler or generator, delete it."
 fi
 
 # GCC finds a function's profile by the paths of its files, so both steps use the same directory.

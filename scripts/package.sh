@@ -28,6 +28,11 @@ stage="$(mktemp -d)"
 trap 'rm -rf "$stage"' EXIT
 source="$stage/raftkv"
 install -D -t "$source/bin" "$(build_dir)"/raftkv-{server,cli}
+# Debian's libstdc++ is older than the compiler's. A static copy would give the process two, because RocksDB and glog load one.
+install -D -m 644 -t "$source/lib" "$(ldd "$source/bin/raftkv-cli" | awk '$1 == "libstdc++.so.6" { print $3 }')"
+patchelf --remove-rpath "$source"/lib/*
+# shellcheck disable=SC2016  # the loader expands it
+patchelf --set-rpath '$ORIGIN/../lib/raftkv' "$source"/bin/*
 cp -r "$ROOT"/{CHANGELOG.md,NOTICE,README.md,docs,packaging,packaging/debian} "$source"
 
 version="$("$source/bin/raftkv-cli" --version | cut -d ' ' -f 2)"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds raftkv-VERSION-linux-ARCH.tar.gz, with statically linked binaries that need only a Linux kernel. They are linked
-# from the object code that `scripts/test.sh --pgo` tests. Requires Debian 13, and a Debian mirror for four source packages.
+# from the object code that `scripts/test.sh --pgo` tests. Requires Debian 13 or 14, and a Debian mirror for four source packages.
 #
 #   scripts/tarball.sh [--ordinary | --arm64] [DIR]     output directory (default: build-tarball/)
 #
@@ -20,12 +20,13 @@ case "${1:-}" in
 esac
 (($# <= 1)) || die "too many arguments (the option must come before the directory); see --help"
 out="$(absolute "${1:-$ROOT/build-tarball}")"
-grep -qsx VERSION_CODENAME=trixie /etc/os-release || die "requires Debian 13; on other systems, run it with scripts/dev/bare_debian.sh"
+suite="$(sed -nE 's/^VERSION_CODENAME=(trixie|forky)$/\1/p' /etc/os-release)"
+[[ -n "$suite" ]] || die "requires Debian 13 or 14; on other systems, run it with scripts/dev/bare_debian.sh"
 "$ROOT/scripts/bootstrap.sh" build tarball
 "$ROOT/scripts/build.sh" "$preset" raftkv-server raftkv-cli
 
 cxx="$(sed -n 's/^set(CMAKE_CXX_COMPILER "\(.*\)")$/\1/p' "$build"/CMakeFiles/*/CMakeCXXCompiler.cmake | tail -n 1)"
-triplet="$("$cxx" -dumpmachine)"
+triplet="$("$cxx" -print-multiarch)"
 arch="$(dpkg-architecture --host-type "$triplet" --query DEB_HOST_ARCH 2>/dev/null)"
 name="raftkv-$(source_version)-linux-$arch"
 stage="$(mktemp -d)"
@@ -57,7 +58,7 @@ from_source() {
   [[ ! -e "$archive" ]] || return 0
   say "Compiling $source"
   mkdir -p "$stage/$1" "$build/static"
-  log="$( (cd "$stage/$1" && debian_source trixie "$source" && cd ./*/ && "compile_$1" "$archive") 2>&1)" ||
+  log="$( (cd "$stage/$1" && debian_source "$suite" "$source" && cd ./*/ && "compile_$1" "$archive") 2>&1)" ||
     die "could not compile $source; if the mirror has a newer version, upgrade $2: $(tail -n 20 <<<"$log")"
 }
 from_source fmt libfmt-dev
@@ -71,6 +72,10 @@ from_source isal libisal-dev
 "$cxx" "${flags[@]}" -c "$ROOT/packaging/tarball/static_runtime.cc" -o "$stage/static_runtime.o"
 # The shared libraries of the ordinary programs are replaced by their archives. The archives also need these.
 dependencies=(-lbz2 -llz4 -lsnappy -lz -lzstd "/usr/lib/$triplet"/libabsl_*.a)
+# A GCC that was configured for an old glibc has weak references to the thread functions, which a static link leaves null.
+mapfile -t -O "${#dependencies[@]}" dependencies < <(for archive in libstdc++.a libgcc_eh.a; do
+  "$triplet-nm" --quiet "$("$cxx" -print-file-name="$archive")"
+done | awk '$1 == "w" && $2 ~ /pthread/ { print "-Wl,-u," $2 }')
 
 # link_statically PROGRAM: repeats the program's last build step with archives.
 link_statically() {
@@ -106,6 +111,7 @@ for package in $packages; do
   cp "/usr/share/doc/${package%:*}/copyright" "$stage/$name/licenses/${package%:*}.txt"
   dpkg-query -W -f '${Package} ${Version} (source: ${source:Package} ${source:Version})\n' "$package"
 done >"$stage/$name/licenses/PACKAGES"
+say "libstdc++ and libgcc $("$cxx" -dumpfullversion) (source: GCC; GPL-3 with the GCC Runtime Library Exception)" >>"$stage/$name/licenses/PACKAGES"
 cp -rL /usr/share/common-licenses "$stage/$name/licenses/"
 
 install -D -t "$stage/$name/scripts" "$ROOT"/scripts/{lib,start_cluster,stop_cluster}.sh

@@ -18,10 +18,11 @@ jobs:
       - name: Install git, which the checkout needs
         run: apt-get update -qq && apt-get install -qq -y --no-install-recommends git ca-certificates
       - uses: actions/checkout@v4
-      - name: Install micromamba, which the tests with Helm need
+      - name: Install micromamba, for the toolchain and the tests with Helm
         uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      - run: scripts/toolchain.sh
       - name: Create a control group in which tests can limit memory
         run: mkdir "$RAFTKV_CGROUP" && echo +memory >"$RAFTKV_CGROUP/cgroup.subtree_control"
       - uses: actions/cache@v4

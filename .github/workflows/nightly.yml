@@ -46,10 +46,11 @@ jobs:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # the upgrade tests build older commits
-      - name: Install micromamba, for the tests with Redis 8, Valkey, S3 and Helm
+      - name: Install micromamba, for the toolchain and the tests with Redis 8, Valkey, S3 and Helm
         uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      - run: scripts/toolchain.sh
       - name: Create a control group in which tests can limit memory
         run: mkdir "$RAFTKV_CGROUP" && echo +memory >"$RAFTKV_CGROUP/cgroup.subtree_control"
       - run: git config --global --add safe.directory '*'

@@ -27,11 +27,12 @@ jobs:
         run: apt-get update -qq && apt-get install -qq -y --no-install-recommends git ca-certificates
       - uses: actions/checkout@v4
       - run: git config --global --add safe.directory "$PWD"
-      - run: scripts/dev/release.sh "$GITHUB_REF_NAME" packages
-      - name: Install micromamba, which the tests with Helm need
+      - name: Install micromamba, for the toolchain and the tests with Helm
         uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      - run: scripts/toolchain.sh
+      - run: scripts/dev/release.sh "$GITHUB_REF_NAME" packages
       - name: Create a control group in which tests can limit memory
         run: mkdir "$RAFTKV_CGROUP" && echo +memory >"$RAFTKV_CGROUP/cgroup.subtree_control"
       - run: RAFTKV_REQUIRE_PREREQUISITES=1 scripts/test.sh --quick --ci --pgo

@@ -1,5 +1,17 @@
 # How every target of the project is compiled: warnings, sanitizers, precompiled headers, ccache, linker.
 
+# Clang uses GCC's standard library, but by default only finds the one that the distribution has installed.
+set(gcc ${CMAKE_CXX_COMPILER})
+if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
+  set(gcc g++)
+  execute_process(COMMAND ${gcc} -print-file-name= OUTPUT_VARIABLE gcc_directory OUTPUT_STRIP_TRAILING_WHITESPACE)
+  string(APPEND CMAKE_CXX_FLAGS " --gcc-install-dir=${gcc_directory}")
+endif()
+execute_process(COMMAND ${gcc} -dumpversion OUTPUT_VARIABLE gcc_version OUTPUT_STRIP_TRAILING_WHITESPACE)
+if(NOT gcc_version VERSION_GREATER_EQUAL 16)
+  message(FATAL_ERROR "GCC 16 or later is required, but ${gcc} is version '${gcc_version}'.")
+endif()
+
 # -O3 takes longer to compile than -O2, so only the modules with the profile `hot` use it.
 string(REPLACE "-O3" "-O2" CMAKE_CXX_FLAGS_RELEASE "${CMAKE_CXX_FLAGS_RELEASE}")
 
@@ -142,6 +154,9 @@ add_library(raftkv_options INTERFACE)
 target_include_directories(raftkv_options INTERFACE ${CMAKE_SOURCE_DIR})
 # hiredis defines this macro for its users, and a precompiled header must have seen the same macros.
 target_compile_definitions(raftkv_options INTERFACE _FILE_OFFSET_BITS=64)
+# A GCC that was configured for an old glibc makes condition variables wait on the wall clock. Setting that clock back
+# would then stall the log writer and the watchdog's keep-alive messages.
+target_compile_definitions(raftkv_options INTERFACE _GLIBCXX_USE_PTHREAD_COND_CLOCKWAIT=1)
 # A newer compiler's warning must not stop a user's build, so only .ci/run and the developers' presets set
 # CMAKE_COMPILE_WARNING_AS_ERROR.
 target_compile_options(raftkv_options INTERFACE
@@ -152,13 +167,13 @@ target_compile_options(raftkv_options INTERFACE
 target_compile_options(raftkv_options INTERFACE -fsigned-char -ffp-contract=off)
 # Failed checks name their file. Without the checkout's path, ordinary builds are the same wherever they are made.
 target_compile_options(raftkv_options INTERFACE -fmacro-prefix-map=${CMAKE_SOURCE_DIR}/=)
-# At -O2, GCC 12 gives false warnings about overlaps and bounds in its own std::string (bugs 105329, 105651).
-# The checks of clang and of the sanitizers stay on.
+# Debian 12's Abseil includes <ciso646>, which has a #warning.
+target_compile_options(raftkv_options INTERFACE -Wno-cpp)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
-  target_compile_options(raftkv_options INTERFACE -Wno-restrict -Wno-stringop-overflow -Wno-stringop-overread
-    -Wno-array-bounds -Wno-maybe-uninitialized -fpch-preprocess)
-  # GCC 12 hoists the loads of two members of a union, as in std::expected, into one with the type of either. It may then
-  # move that load across a store to the other member, which has freed a string twice.
+  # GCC gives false warnings about the value of a std::optional.
+  target_compile_options(raftkv_options INTERFACE -Wno-maybe-uninitialized -fpch-preprocess)
+  # GCC 12 hoisted the loads of two members of a union, as in std::expected, into one with the type of either, and moved it
+  # across a store to the other member. That freed a string twice. We have no proof that later releases are safe.
   target_compile_options(raftkv_options INTERFACE -fno-code-hoisting)
   # By default GCC collects its garbage from 128 MiB on, which takes a tenth of its time for units of our size.
   target_compile_options(raftkv_options INTERFACE --param=ggc-min-heapsize=655360)

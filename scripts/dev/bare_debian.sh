@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # Runs the README's commands, or another command, on a bare Debian: a root that debootstrap creates, with a clean clone
-# and nothing else. It takes minutes, and needs root and a Debian mirror.
+# and the programs of scripts/toolchain.sh. It takes minutes, and needs root, micromamba and a Debian mirror.
 #
 #   scripts/dev/bare_debian.sh [--suite trixie] [--dir FOLDER] [--tests | -- COMMAND]
 #
 #   --suite NAME   bookworm (Debian 12), trixie (Debian 13, the default) or testing
-#   --dir FOLDER   keep the root (about 3 GB) in this folder, and reuse it if it exists. The clone is FOLDER/raftkv.
+#   --dir FOLDER   keep the root (about 5 GB) in this folder, and reuse it if it exists. The clone is FOLDER/raftkv.
 #                  By default the root is temporary
 #   --tests        also run scripts/test.sh, and then its --ci tier
 #   -- COMMAND     run this shell command in the clone instead
@@ -33,6 +33,7 @@ while (($#)); do
   shift
 done
 ((EUID == 0)) || die "needs root, for debootstrap and chroot"
+command -v micromamba >/dev/null || die "micromamba is not installed; see https://mamba.readthedocs.io"
 "$ROOT/scripts/bootstrap.sh" bare
 
 if [[ -z "$root" ]]; then
@@ -40,6 +41,7 @@ if [[ -z "$root" ]]; then
   trap 'rm -rf --one-file-system "$root"' EXIT
 fi
 bootstrap_debian "$suite" "$root"
+install "$(command -v micromamba)" "$root/usr/local/bin/"
 
 git init -q "$root/raftkv"
 git -C "$root/raftkv" fetch -q --update-shallow "$ROOT" HEAD
@@ -52,8 +54,8 @@ mkdir -p "$cache" "$root/root/.cache/ccache"
 timeout --foreground 4h unshare --fork --pid --kill-child --mount bash -c '
   mount --bind "$1" "$1" && mount -t proc proc "$1/proc" && mount --rbind /dev "$1/dev" &&
     mount --rbind /sys "$1/sys" && mount --bind "$3" "$1/root/.cache/ccache" &&
-    exec chroot "$1" /usr/bin/env -i --chdir=/raftkv PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root \
-      NODE_EXTRA_CA_CERTS=/etc/ssl/machine-ca.crt \
+    exec chroot "$1" /usr/bin/env -i --chdir=/raftkv PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root \
+      NODE_EXTRA_CA_CERTS=/etc/ssl/machine-ca.crt MAMBA_SSL_VERIFY=/etc/ssl/machine-ca.crt \
       http_proxy="${http_proxy:-}" https_proxy="${https_proxy:-}" bash -c "$2"
-' bash "$root" "$commands" "$cache" || die "failed on Debian $(<"$root/etc/debian_version") after $SECONDS s"
+' bash "$root" "scripts/toolchain.sh && $commands" "$cache" || die "failed on Debian $(<"$root/etc/debian_version") after $SECONDS s"
 say "Passed on Debian $(<"$root/etc/debian_version") in $SECONDS s."

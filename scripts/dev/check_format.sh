@@ -20,4 +20,4 @@ esac
 cd "$ROOT"
 # Releases of clang-format disagree, and Debian 12 and 13 both have this one.
 find base packaging raft resp storage server client tests -name '*.cc' -o -name '*.h' | sort |
-  xargs -r clang-format-19 "${mode[@]}"
+  xargs -r clang-format-22 "${mode[@]}"

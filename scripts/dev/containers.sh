@@ -23,7 +23,7 @@ while (($#)); do
   case "$1" in
     -h | --help) usage; exit 0 ;;
     --base) (($# >= 2)) || die "--base needs an image"; base=(--build-arg "BASE=$2"); shift 2 ;;
-    --debootstrap) base=(--build-arg BASE=localhost/raftkv-debian:13); shift ;;
+    --debootstrap) base=(--build-arg MICROMAMBA=localhost/raftkv-debian:13 --build-arg BASE=localhost/raftkv-debian:13); shift ;;
     --built) built=true; shift ;;
     --keep) keep=true; shift ;;
     *) die "unknown argument '$1'; see --help" ;;
@@ -72,7 +72,9 @@ compose() {
 
 make_debian() {
   bootstrap_debian trixie "$work/debian"
-  tar -C "$work/debian" -cf - . | podman import --quiet - localhost/raftkv-debian:13 >/dev/null
+  install "$(command -v micromamba)" "$work/debian/usr/bin/" || die "--debootstrap needs micromamba; see https://mamba.readthedocs.io"
+  tar -C "$work/debian" -cf - . |
+    podman import --quiet --change ENV=MAMBA_SSL_VERIFY=/etc/ssl/machine-ca.crt - localhost/raftkv-debian:13 >/dev/null
   rm -rf "$work/debian"
 }
 

@@ -26,11 +26,11 @@ status=0
 LLVM_PROFILE_FILE="$dir/counts/%m%c.profraw" scripts/test.sh --coverage "$@" || status=$?
 [[ -d "$dir/counts" ]] || die "no test has run"
 
-llvm-profdata-19 merge --sparse "$dir"/counts/*.profraw -o "$dir/counts/all"
+llvm-profdata-22 merge --sparse "$dir"/counts/*.profraw -o "$dir/counts/all"
 mapfile -t report < <(find "$dir" -type f -executable \( -name 'raftkv-*' -o -name '*_test' \) -printf '--object=%p\n')
 report+=(--instr-profile="$dir/counts/all" --sources base raft resp storage server client)
-llvm-cov-19 show --show-instantiations=false --output-dir="$dir/lines" "${report[@]}"
-llvm-cov-19 export --format=lcov --summary-only "${report[@]}" | awk -F: -v root="$ROOT/" '
+llvm-cov-22 show --show-instantiations=false --output-dir="$dir/lines" "${report[@]}"
+llvm-cov-22 export --format=lcov --summary-only "${report[@]}" | awk -F: -v root="$ROOT/" '
   $1 == "SF" { folder = substr($2, length(root) + 1); sub(/\/[^\/]*$/, "", folder) }
   $1 == "LF" { lines[folder] += $2; lines["total"] += $2 }
   $1 == "LH" { executed[folder] += $2; executed["total"] += $2 }

@@ -5,8 +5,7 @@
 #
 # Builds the targets (default: all) with clang and libFuzzer into build-fuzz/. Runs each of them for this many
 # seconds (default: 60). Inputs that reach new code are kept in build-fuzz/corpus/TARGET for the next run. If an
-# input finds a fault, it is kept in build-fuzz/, and the command that replays it is printed. Installs Debian's
-# clang 19 if there is no clang 19 or later.
+# input finds a fault, it is kept in build-fuzz/, and the command that replays it is printed.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
@@ -26,34 +25,11 @@ for target in "${targets[@]}"; do
   [[ " ${known[*]} " == *" $target "* ]] || die "no fuzz target '$target'; there are: ${known[*]}"
 done
 
-# Prints the first clang++ of version 19 or later that has libFuzzer.
-find_clang() {
-  local name version
-  for name in clang++ clang++-{19,20,21,22}; do
-    version="$("$name" -dumpversion 2>/dev/null)" || continue
-    ((${version%%.*} >= 19)) || continue
-    if compgen -G "$(dirname "$("$name" -print-libgcc-file-name --rtlib=compiler-rt)")/*fuzzer*.a" \
-      >/dev/null; then
-      printf '%s\n' "$name"
-      return 0
-    fi
-  done
-  return 1
-}
-
-if ! clang="$(find_clang)"; then
-  say "installing clang 19"
-  as_root=()
-  ((EUID == 0)) || as_root=(sudo)
-  "${as_root[@]}" apt-get update -qq
-  "${as_root[@]}" apt-get install -y -qq --no-install-recommends clang-19 libclang-rt-19-dev
-  clang="$(find_clang)" || die "clang 19 and its libFuzzer (libclang-rt-19-dev) could not be installed"
-fi
-
+"$ROOT/scripts/bootstrap.sh" build fuzz
 dir="$ROOT/build-fuzz"
 mkdir -p "$dir"
 if ! cmake -S "$ROOT" -B "$dir" -G Ninja -DCMAKE_BUILD_TYPE=RelWithDebInfo \
-  -DCMAKE_CXX_COMPILER="$clang" -DRAFTKV_FUZZ=ON >"$dir/configure.log" 2>&1; then
+  -DCMAKE_CXX_COMPILER=clang++-22 -DRAFTKV_FUZZ=ON >"$dir/configure.log" 2>&1; then
   cat "$dir/configure.log" >&2
   die "cmake could not configure $dir"
 fi

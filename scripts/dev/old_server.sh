@@ -19,5 +19,7 @@ mkdir -p "$old"
 git -C "$ROOT" archive "$commit" | tar -x -C "$old"
 # An old release may use libraries that this tree no longer needs.
 "$old/scripts/bootstrap.sh" build >&2
+# Releases before 1.4 were built with the distribution's compiler.
+! grep -q 'VERSION 3' "$old/CMakeLists.txt" || export CXX=/usr/bin/g++
 "$old/scripts/build.sh" release raftkv-server "${@:2}" >&2
 say "$old/build/raftkv-server"

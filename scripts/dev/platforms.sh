@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # Tests HEAD on the platforms that docs/reference/platforms.md lists, each in a Debian root of its own
-# (bare_debian.sh). Needs root on x86-64. On two cores a check takes 10 to 40 minutes the first time.
+# (bare_debian.sh). Needs root and micromamba on x86-64. On two cores a check takes 10 to 40 minutes the first time.
 #
 #   scripts/dev/platforms.sh [--roots FOLDER] CHECK ...
 #
 #   bookworm, trixie   the README's two commands and the --ci tier on Debian 12, and on Debian 13
 #   testing            the unit, format and log store tests on Debian testing, with its newest compiler and libraries
-#   clang              the product builds with clang 19
+#   clang              the product builds with clang 22
 #   arm64              a cross build; the unit, format and log store tests, and clusters, under qemu-user
 #   tarball            the tarball works in a root that has only BusyBox and bash
 #   mixed              one cluster with a node each of Debian 12, Debian 13 and arm64 (mixed_cluster.sh)
@@ -28,9 +28,9 @@ while (($#)); do
 done
 ((${#checks[@]})) || die "name at least one check; see --help"
 
-# in_root NAME ARGUMENT...: NAME is a suite, or arm64. That root is a Debian 13 whose libraries are for arm64, because
-# not all of them can be installed for two architectures.
-in_root() { "$ROOT/scripts/dev/bare_debian.sh" --suite "${1/arm64/trixie}" --dir "$roots/$1" "${@:2}"; }
+# in_root NAME ARGUMENT...: NAME is a suite, or arm64. That root is Debian testing, which has GCC 16 as a cross compiler.
+# Its libraries are for arm64 only, because not all of them can be installed for two architectures.
+in_root() { "$ROOT/scripts/dev/bare_debian.sh" --suite "${1/arm64/testing}" --dir "$roots/$1" "${@:2}"; }
 
 cross='dpkg --add-architecture arm64 && export RAFTKV_LIBRARY_ARCH=arm64 && scripts/bootstrap.sh build cross test'
 

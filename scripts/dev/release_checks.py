@@ -49,7 +49,7 @@ GATE = "gate"
 AREAS = {
     "product": "base client raft resp server storage *CMakeLists.txt scripts/cmake",
     "build": "*CMakeLists.txt CMakePresets.json scripts/cmake scripts/packages.txt base/math packaging/tarball "
-             "scripts/bootstrap.sh scripts/build.sh scripts/tarball.sh scripts/bench/training.py",
+             "scripts/bootstrap.sh scripts/build.sh scripts/tarball.sh scripts/toolchain.sh scripts/bench/training.py",
     "changes": "client/changes server/replica/*change* tests/sim/changes",
     "commands": "resp server/command server/lua storage/data tests/compat",
     "consensus": "raft server/replica server/session storage/log tests/linearizability tests/mutants tests/sim",
@@ -91,7 +91,7 @@ def all_checks():
     """The scripts install their own packages, apart from the groups build, run and test."""
     changelog = (ROOT / "CHANGELOG.md").read_text(encoding="utf-8")
     releases = dict(re.findall(r"^## (\S+).*\n\s*Released from commit `(\w+)`", changelog, re.MULTILINE))
-    for_tests, for_chroot, for_upgrade = ("root", "micromamba"), ("root", "Debian"), ("root", "the Git history")
+    for_tests, for_chroot, for_upgrade = ("root", "micromamba"), ("root", "Debian", "micromamba"), ("root", "the Git history")
     both_debians = ("debian:13", "debian:12")
     previous, *_, oldest = releases
     # Sets the variables that name the servers of earlier releases.
@@ -160,7 +160,7 @@ def all_checks():
     yield Check("applications", "commands", "scripts/dev/apps.sh && scripts/dev/apps.sh --sidecar")
     yield Check("applications-failovers", "sidecar", "scripts/dev/sidecar_apps.sh", ("micromamba",))
 
-    yield Check("packages", GATE, "scripts/dev/debian.sh", for_chroot)
+    yield Check("packages", GATE, "scripts/dev/debian.sh", ("root", "Debian"))
     yield Check("containers", "containers", "scripts/dev/containers.sh --debootstrap", for_chroot, images=("debian:12",))
     # GitHub's runners have only cgroup v2.
     yield Check("kubernetes", "containers", "scripts/dev/kubernetes.sh", (*for_tests, "cgroup v1"), images=())

@@ -41,6 +41,6 @@ if [[ -n "$since" ]]; then
 fi
 say "clang-tidy checks ${#units[@]} units"
 ((${#units[@]})) || exit 0
-# Version 14, Debian's default, can't read std::expected of libstdc++ 12.
 printf '%s\0' "${units[@]}" | xargs -0 -n 1 -P "$(build_jobs)" \
-  clang-tidy-19 -p build-tidy --quiet --extra-arg=-w --extra-arg=-fno-caret-diagnostics
+  clang-tidy-22 -p build-tidy --quiet --extra-arg=-w --extra-arg=-fno-caret-diagnostics \
+  --extra-arg="--gcc-install-dir=$(g++ -print-file-name=)"

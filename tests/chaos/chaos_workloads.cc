@@ -137,7 +137,7 @@ json Load::read_elements(const std::string& op, const std::vector<std::string>& 
   return elements;
 }
 
-Result<Reply> Load::write(json fields, std::vector<std::string> args) {
+std::optional<Reply> Load::write(json fields, std::vector<std::string> args) {
   fields["client"] = id_;
   const int64_t call = now_ns();
   // The command is never sent twice, because that would be a second operation.
@@ -151,7 +151,8 @@ Result<Reply> Load::write(json fields, std::vector<std::string> args) {
     }
   }
   history_.record(std::move(fields), call, outcome_of(result), error_of(result));
-  return result;
+  if (!result) return std::nullopt;
+  return std::move(*result);
 }
 
 void Load::registers() {
@@ -354,7 +355,7 @@ void Load::lock() {
   json fields = {{"client", id_}, {"op", "lock"}, {"key", name}, {"ttl_ms", kLockMs}};
   fields["held_from"] = now_ns();
   const std::string fence = fmt::format("fence:{}:{}", age, number);
-  const Result<Reply> fenced =
+  const std::optional<Reply> fenced =
       write({{"op", "incr"}, {"key", fence}, {"value", 1}}, {"INCR", fence});
   fields["fence"] = fenced ? json(fenced->integer) : json(nullptr);
   // Simulates the work that the lock protects.

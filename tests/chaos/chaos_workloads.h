@@ -85,7 +85,7 @@ class Load {
   // Reads a whole container, and records that as `op`. Returns the elements; none after an error.
   nlohmann::json read_elements(const std::string& op, const std::vector<std::string>& args);
   // Sends a write with the bundled client, and records it.
-  Result<client::Reply> write(nlohmann::json fields, std::vector<std::string> args);
+  std::optional<client::Reply> write(nlohmann::json fields, std::vector<std::string> args);
   // Sends WATCH, then a read. Neither changes anything. Without a result the caller must give up;
   // the session has been dropped if that was needed.
   std::optional<client::Reply> watch_and_read(const std::vector<std::string>& keys,

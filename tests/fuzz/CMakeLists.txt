@@ -3,10 +3,9 @@
 if(NOT RAFTKV_FUZZ)
   return()
 endif()
-# Older versions of clang can't compile std::expected of libstdc++ 12.
-if(NOT CMAKE_CXX_COMPILER_ID STREQUAL "Clang" OR CMAKE_CXX_COMPILER_VERSION VERSION_LESS 19)
-  message(FATAL_ERROR "RAFTKV_FUZZ needs clang 19 or newer: run scripts/dev/fuzz.sh, or configure a "
-    "fresh build folder with -DCMAKE_CXX_COMPILER=clang++-19")
+if(NOT CMAKE_CXX_COMPILER_ID STREQUAL "Clang" OR CMAKE_CXX_COMPILER_VERSION VERSION_LESS 22)
+  message(FATAL_ERROR "RAFTKV_FUZZ needs clang 22 or newer: run scripts/dev/fuzz.sh, or configure a "
+    "fresh build folder with -DCMAKE_CXX_COMPILER=clang++-22")
 endif()
 
 add_compile_options(-g1 -O1 -fno-omit-frame-pointer -ffunction-sections -fdata-sections

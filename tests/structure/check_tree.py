@@ -2,8 +2,8 @@
 
 The rules: which files may include which headers, which class alone uses TCP, how large a file and a folder may be, no
 words for unfinished work, and documents that agree with the program (see also check_docs.py). Given a server, the
-pages of commands and settings must be what that program prints. If it is optimized, its walk over the dataset must
-contain prefetches.
+pages of commands and settings must be what that program prints, and it must not wait on the wall clock. If it is optimized,
+its walk over the dataset must contain prefetches.
 """
 
 import collections
@@ -291,6 +291,13 @@ def check_walk(server):
         yield f"{server}: SnapshotScan::advance has no prefetch: see {PREFETCH_HOME}"
 
 
+def check_waits(server):
+    """A wait on the wall clock lasts longer if that clock is set back."""
+    calls = subprocess.check_output(["nm", "--dynamic", "--undefined-only", server], text=True, timeout=60)
+    if "pthread_cond_timedwait" in calls:
+        yield f"{server}: a condition variable waits on the wall clock; see CLOCKWAIT in scripts/cmake/RaftkvBuild.cmake"
+
+
 def check_flags(root):
     """Each flag that is not a setting must have a row in docs/operating/configuration.md, and each row must be such a flag."""
     flags = set()
@@ -343,6 +350,7 @@ def problems(root, server=None, optimized=False):
     yield from check_named_tests(root)
     yield from check_docs.problems(root)
     if server:
+        yield from check_waits(server)
         for what in ("commands", "metrics", "settings"):
             yield from check_printed(root, [server], what)
         yield from check_printed(root, [sys.executable, os.path.join(root, "packaging/manuals.py"), os.path.dirname(server)], "cli")
