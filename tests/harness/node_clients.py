@@ -44,7 +44,7 @@ def install_node_packages(sources, name, seconds=240):
         stamp = os.path.join(home, "node_modules", ".installed")
         if not os.path.exists(stamp) or pathlib.Path(stamp).read_text() != wanted:
             result = subprocess.run(
-                ["npm", "ci", "--ignore-scripts"], capture_output=True, timeout=patience(seconds), cwd=home
+                ["npm", "ci", "--ignore-scripts", "--engine-strict"], capture_output=True, timeout=patience(seconds), cwd=home
             )
             if result.returncode != 0:
                 raise AssertionError(f"npm ci failed: {result.stderr.decode()}")

@@ -5,7 +5,6 @@
 const {default: KeyvRedis} = require('@keyv/redis');
 const {Queue, Worker} = require('bullmq');
 const {createCache} = require('cache-manager');
-const {RedisStore} = require('connect-redis');
 const Redis = require('ioredis');
 const {default: Keyv} = require('keyv');
 const {createClient} = require('redis');
@@ -16,7 +15,8 @@ const PAGE = 'x'.repeat(20000);
 const ignore = () => {}; // lost connections: the libraries connect again
 
 run(async () => {
-  const cache = createCache({stores: [new Keyv({store: new KeyvRedis(url)}).on('error', ignore)]});
+  const {RedisStore} = await import('connect-redis');
+  const cache = createCache({stores: [new Keyv({store: new KeyvRedis(url), namespace: 'keyv'}).on('error', ignore)]});
   const queue = new Queue('orders', {connection: address}).on('error', ignore);
   const redlock = new Redlock([new Redis(address).on('error', ignore)]);
   const sessions = new RedisStore({client: await createClient({url}).on('error', ignore).connect()});

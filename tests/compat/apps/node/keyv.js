@@ -7,11 +7,8 @@ const {default: KeyvRedis} = require('@keyv/redis');
 const {assert, run, sleep, url, whileLeaderIsLost} = require('./scenario');
 
 function storeNamed(namespace) {
-  // Without throwOnErrors, a failed write looks like a successful one.
-  const adapter = new KeyvRedis(url, {throwOnErrors: true});
-  const store = new Keyv({store: adapter, namespace, useKeyPrefix: false, throwOnErrors: true});
-  store.on('error', () => {});
-  return store;
+  // With a listener, a failed write returns false instead of throwing.
+  return new Keyv({store: new KeyvRedis(url), namespace}).on('error', () => {});
 }
 
 run(async () => {

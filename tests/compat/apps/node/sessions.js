@@ -4,11 +4,11 @@
 
 const express = require('express');
 const session = require('express-session');
-const {RedisStore} = require('connect-redis');
 const {createClient} = require('redis');
 const {assert, run, url, whileLeaderIsLost} = require('./scenario');
 
 async function startSite() {
+  const {RedisStore} = await import('connect-redis');
   const client = await createClient({url}).on('error', () => {}).connect();
   const store = new RedisStore({client, prefix: 'site:', ttl: 600});
   const site = express();
