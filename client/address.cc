@@ -74,7 +74,7 @@ Result<std::vector<Address>> parse_addresses(std::string_view text) {
     text.remove_prefix(std::min(text.size(), one.size() + 1));
     if (one.empty()) continue;
     auto address = RAFTKV_TRY(parse_address(one));
-    if (std::find(addresses.begin(), addresses.end(), address) != addresses.end()) {
+    if (std::ranges::contains(addresses, address)) {
       return std::unexpected(fmt::format("{} is listed more than once", address.to_string()));
     }
     addresses.push_back(std::move(address));

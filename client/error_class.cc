@@ -15,8 +15,7 @@ ErrorClass classify_error(std::string_view error) {
   // Servers send these only if the command has no effect, now or later.
   constexpr std::array<std::string_view, 6> kTransient = {
       "CLUSTERDOWN", "LOADING", "TRYAGAIN", "READONLY", "MASTERDOWN", "NOREPLICAS"};
-  if (std::find(kTransient.begin(), kTransient.end(), code) != kTransient.end())
-    return ErrorClass::kTransient;
+  if (std::ranges::contains(kTransient, code)) return ErrorClass::kTransient;
   if (error.starts_with(kTooManyClientsError)) return ErrorClass::kTransient;
   return ErrorClass::kFinal;
 }

@@ -26,7 +26,7 @@ std::vector<NodeGroup*> ClusterClient::Exchange::route(const NodeGroup& group, S
     } else if (has_key(i)) {
       state.group = &routes.owner_of(commands_[i].args[commands_[i].key_at]);
     }
-    if (std::ranges::find(groups, state.group) == groups.end()) groups.push_back(state.group);
+    if (!std::ranges::contains(groups, state.group)) groups.push_back(state.group);
   }
   return groups;
 }

@@ -36,7 +36,7 @@ void NodeGroup::close_unlisted_connections() {
 }
 
 bool NodeGroup::lists(const Address& address) const {
-  return std::ranges::find(nodes_, address) != nodes_.end();
+  return std::ranges::contains(nodes_, address);
 }
 
 Address NodeGroup::next_target() {

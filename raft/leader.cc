@@ -171,8 +171,7 @@ void Leader::send_appends(Progress& peer) {
 // Entries for a follower that is far behind are read from the disk: one batch between two ticks, so
 // that a turn stays short.
 bool Leader::used_disk_quota(const Progress& peer) const {
-  return std::ranges::find(served_from_disk_, peer.id()) != served_from_disk_.end() &&
-         reads_disk(peer, core_.log);
+  return std::ranges::contains(served_from_disk_, peer.id()) && reads_disk(peer, core_.log);
 }
 
 bool Leader::may_send(const Progress& peer) const {

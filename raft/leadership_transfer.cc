@@ -32,7 +32,7 @@ bool LeadershipTransfer::choose_target(NodeId wanted, std::span<const Progress> 
   for (const Progress& peer : peers) {
     if (!peer.active(core_.now, core_.options) || (wanted != 0 && peer.id() != wanted)) continue;
     if (!core_.config().stays_voter(peer.id())) continue;
-    if (std::ranges::find(declined_, peer.id()) != declined_.end()) continue;
+    if (std::ranges::contains(declined_, peer.id())) continue;
     if (chosen == nullptr || rank(peer) < rank(*chosen)) chosen = &peer;
   }
   target_ = chosen == nullptr ? 0 : chosen->id();

@@ -102,7 +102,7 @@ std::expected<MembersView, ChangeFailure> ClusterChange::view() {
   // The node that answered now may be gone at the next request, so remember all members.
   for (const MemberView& member : view->members) {
     const auto address = parse_address(member.client);
-    if (address && std::ranges::find(nodes_, *address) == nodes_.end()) nodes_.push_back(*address);
+    if (address && !std::ranges::contains(nodes_, *address)) nodes_.push_back(*address);
   }
   return *view;
 }

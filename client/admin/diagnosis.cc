@@ -116,7 +116,7 @@ void recognize_partition(const ClusterStatus& status, std::vector<Finding>& all)
 // Removes the findings of rule `symptom` if there is one of rule `cause`. The symptom comes from a
 // node that has not joined and can't see the cause, so its advice may be wrong.
 void drop_symptom(std::vector<Finding>& all, Rule cause, Rule symptom) {
-  if (std::ranges::find(all, cause, &Finding::rule) == all.end()) return;
+  if (!std::ranges::contains(all, cause, &Finding::rule)) return;
   std::erase_if(all, [symptom](const Finding& one) { return one.rule == symptom; });
 }
 

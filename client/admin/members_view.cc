@@ -111,7 +111,7 @@ Result<MembersView> query_members(const std::vector<Address>& nodes, Deadline de
     while (!todo.empty() && Clock::now() < deadline) {
       const Address node = todo.front();
       todo.pop_front();
-      if (std::ranges::find(asked, node) != asked.end()) continue;
+      if (std::ranges::contains(asked, node)) continue;
       asked.push_back(node);
       auto view = query_node_members(node, std::min(deadline, Clock::now() + kNodeTimeout));
       if (view && view->from_leader()) return view;

@@ -302,8 +302,7 @@ void ShardProbe::find_members(ClusterStatus& status) {
   std::vector<NodeStatus> unlisted;
   for (const MemberView& member : view->members) {
     const auto address = parse_address(member.client);
-    const bool listed =
-        std::ranges::find(status.nodes, member.id, &NodeStatus::id) != status.nodes.end();
+    const bool listed = std::ranges::contains(status.nodes, member.id, &NodeStatus::id);
     if (address && !listed) unlisted.emplace_back(*address).id = member.id;
   }
   std::ranges::move(unlisted, std::back_inserter(status.nodes));

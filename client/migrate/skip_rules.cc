@@ -18,7 +18,7 @@ void add_names(std::vector<std::string>& names, const std::vector<std::string>& 
   for (const std::string& name : more) {
     // Escaped, because the names are stored as JSON.
     const std::string escaped = escape_name(unescape_name(name));
-    if (std::ranges::find(names, escaped) == names.end()) names.push_back(escaped);
+    if (!std::ranges::contains(names, escaped)) names.push_back(escaped);
   }
 }
 

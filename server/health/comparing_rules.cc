@@ -319,8 +319,7 @@ void compare_settings(const MemberStatuses& members, std::vector<Finding>& all) 
     }
     // Differing access settings get a warning: after a failover, the new leader may refuse clients.
     const bool access = name == "requirepass" || name == "protected-mode" || name.contains("tls");
-    const bool leaders =
-        std::ranges::find(kSettingsTakenFromLeader, name) != kSettingsTakenFromLeader.end();
+    const bool leaders = std::ranges::contains(kSettingsTakenFromLeader, name);
     all.push_back({access ? Severity::kWarning : Severity::kNote, Rule::kSettings, 0,
                    fmt::format("The setting {} differs between nodes: {}.", name, text),
                    fmt::format("Set the same value on all nodes. Until then, {}.",
@@ -613,7 +612,7 @@ void compare_members(const ClusterStatus& cluster, std::vector<Finding>& all) {
   diagnose_memory(cluster, members, all);
   // A finding about memory already names the member with the lowest limit, unless that one is down.
   if (members.size() < cluster.members.size() ||
-      std::ranges::find(all, Rule::kMemory, &Finding::rule) == all.end()) {
+      !std::ranges::contains(all, Rule::kMemory, &Finding::rule)) {
     compare_memory_limits(cluster, all);
   }
   diagnose_unsafe_maxmemory(members, all);

@@ -76,7 +76,7 @@ size_t tolerable_failure_count(const ClusterStatus& cluster, const Quorum& quoru
   std::set<uint64_t> slow;  // a quorum that depends on one of these would barely serve
   for (const Finding& finding : found) {
     if (finding.node != 0 && !is_voter_id(cluster, finding.node)) continue;
-    if (std::ranges::find(kWaitFor, finding.rule) != kWaitFor.end()) return 0;
+    if (std::ranges::contains(kWaitFor, finding.rule)) return 0;
     if (is_severe_slowness(finding)) slow.insert(finding.node);
   }
   return quorum.writable - std::min(quorum.writable, quorum.majority() + slow.size());

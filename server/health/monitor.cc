@@ -458,7 +458,7 @@ bool HealthMonitor::responds(const raft::PeerStatus& peer) const {
 
 bool HealthMonitor::is_member(uint64_t id) const {
   const std::vector<Member>& members = host_.cluster.members();
-  return std::ranges::find(members, id, &Member::id) != members.end();
+  return std::ranges::contains(members, id, &Member::id);
 }
 
 bool HealthMonitor::on_side_message(uint64_t from, std::string_view message, uint64_t waited_us) {
@@ -569,8 +569,7 @@ MemberStatus HealthMonitor::member_status(const Member& member, const raft::Stat
   result.answers = result.silent_us < (connected ? kSilentUs : kSilentIfDisconnectedUs);
   // What matters is whether the leader reaches the member: otherwise it replicates nothing.
   result.answers &= heard_by_leader;
-  if (result.behind &&
-      std::ranges::find(own_.unreachable_peers, member.id) != own_.unreachable_peers.end()) {
+  if (result.behind && std::ranges::contains(own_.unreachable_peers, member.id)) {
     // The leader reaches the member, but this node does not, so its last report is out of date.
     result.answers = true;
     result.report.reset();

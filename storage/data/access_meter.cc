@@ -44,7 +44,7 @@ uint32_t AccessMeter::bits_for_new_key(uint64_t key_id, TimeMs now) {
 
 bool AccessMeter::count_once(uint64_t key_id) {
   const auto counted = std::span(counted_).first(std::min(counted_keys_, counted_.size()));
-  if (std::ranges::find(counted, key_id) != counted.end()) return false;
+  if (std::ranges::contains(counted, key_id)) return false;
   counted_[counted_keys_++ % counted_.size()] = key_id;
   return true;
 }

@@ -168,7 +168,7 @@ void Flags::toggle(std::string_view name, bool* value, std::string_view help) {
 }
 
 bool Flags::has(std::string_view name) const {
-  return std::ranges::find(flags_, name, &Flag::name) != flags_.end();
+  return std::ranges::contains(flags_, name, &Flag::name);
 }
 
 Flags::Flag* Flags::find(std::string_view name) {

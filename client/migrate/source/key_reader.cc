@@ -9,7 +9,7 @@ namespace raftkv::client {
 namespace {
 
 bool has_flag(const Reply& flags, std::string_view flag) {
-  return std::ranges::find(flags.elements, flag, &Reply::text) != flags.elements.end();
+  return std::ranges::contains(flags.elements, flag, &Reply::text);
 }
 
 // The key to which SORT or GEORADIUS stores; nothing for other commands. COMMAND GETKEYS names the

@@ -35,7 +35,7 @@ bool GuessLimiter::count_failure(std::string_view address, std::string_view atte
   Failures& failures = sources_[key];
   if (failures.forgiven_at_us > now_us + (kBurst - 1) * kIntervalUs) return true;
   const size_t hash = std::hash<std::string_view>()(attempt);
-  if (std::ranges::find(failures.latest, hash) != failures.latest.end()) return false;
+  if (std::ranges::contains(failures.latest, hash)) return false;
   std::shift_right(failures.latest.begin(), failures.latest.end(), 1);
   failures.latest.front() = hash;
   failures.forgiven_at_us = std::max(failures.forgiven_at_us, now_us) + kIntervalUs;

@@ -190,7 +190,7 @@ std::vector<Cell> covering_cells(const Area& area) {
     if ((columns < 0 && no_west) || (columns > 0 && no_east)) continue;
     const Cell neighbour = cell.moved(columns, rows);
     // On a map of four cells, the same cell is a neighbour on both sides.
-    if (std::ranges::find(cells, neighbour) == cells.end()) cells.push_back(neighbour);
+    if (!std::ranges::contains(cells, neighbour)) cells.push_back(neighbour);
   }
   return cells;
 }

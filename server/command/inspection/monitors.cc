@@ -36,8 +36,7 @@ bool is_shown(const CommandSpec& spec) {
 }  // namespace
 
 void Monitors::add(Subscriber& subscriber) {
-  if (std::ranges::find(monitors_, &subscriber) == monitors_.end())
-    monitors_.push_back(&subscriber);
+  if (!std::ranges::contains(monitors_, &subscriber)) monitors_.push_back(&subscriber);
 }
 
 void Monitors::show(const CommandSpec& spec, Args args, uint32_t database,

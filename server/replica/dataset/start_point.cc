@@ -9,7 +9,7 @@ namespace {
 
 bool snapshot_file_exists(const storage::SnapshotStore& snapshots, storage::SnapshotId id) {
   const auto files = snapshots.list();
-  return files && std::ranges::find(*files, id, &storage::SnapshotInfo::id) != files->end();
+  return files && std::ranges::contains(*files, id, &storage::SnapshotInfo::id);
 }
 
 }  // namespace

@@ -174,7 +174,7 @@ const StreamChanges& ChangeCollector::finish(size_t rule) {
   }
   std::erase_if(changes.keys,
                 [&](const KeyChange& change) { return !rules_.at(rule).reports(change.op); });
-  changes.follows_own_events = std::ranges::find(written_, rule) != written_.end();
+  changes.follows_own_events = std::ranges::contains(written_, rule);
   if (!changes.keys.empty() && changes.keys[0].op != ChangeOp::kEvicted) written_.push_back(rule);
   return changes;
 }
@@ -203,7 +203,7 @@ void ChangeCollector::read_key(const ChangeRule& rule, KeyChange& change) const 
 
 StreamChanges& ChangeCollector::changes_of(size_t rule) {
   changes_.resize(rules_.size());
-  if (std::ranges::find(affected_, rule) == affected_.end()) affected_.push_back(rule);
+  if (!std::ranges::contains(affected_, rule)) affected_.push_back(rule);
   return changes_[rule];
 }
 

@@ -191,7 +191,7 @@ void ScriptRunner::evaluate(resp::ReplyWriter& reply) {
   if (known == nullptr && !oom_at_start_ && evictions_.has_room_for_script()) {
     if (item_.may_write()) {
       cache(source);
-    } else if (std::ranges::find(uncached_, source) == uncached_.end()) {
+    } else if (!std::ranges::contains(uncached_, source)) {
       uncached_.emplace_back(source);
     }
   }

@@ -52,7 +52,7 @@ void Watches::add(const DatabaseKeyView& key, bool exists) {
     at->second.bytes = meter.growth();
   }
   auto& watchers = at->second.watchers;
-  if (std::ranges::find(watchers, this, &WatchTable::Watcher::watches) != watchers.end()) return;
+  if (std::ranges::contains(watchers, this, &WatchTable::Watcher::watches)) return;
   watchers.push_back({this, exists});
   keys_.push_back({&*at, exists});
   if (keys_.size() == 1) ++table_.client_count_;

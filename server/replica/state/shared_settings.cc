@@ -38,8 +38,7 @@ Result<SharedSettings> SharedSettings::decode(std::string_view bytes) {
     bytes.remove_prefix(end + 1);
     const size_t blank = line.find(' ');
     const std::string_view name = line.substr(0, blank);
-    const bool known =
-        blank != std::string_view::npos && std::ranges::find(names(), name) != names().end();
+    const bool known = blank != std::string_view::npos && std::ranges::contains(names(), name);
     if (!known || !settings.set(name, line.substr(blank + 1))) {
       return std::unexpected("this release does not support '" + std::string(line) +
                              "'; upgrade this node");

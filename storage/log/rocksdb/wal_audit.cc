@@ -102,7 +102,7 @@ Result<TableFiles> inspect_table_files(const std::string& path, rocksdb::Env* en
   if (!status.ok()) return status_error(status);
   // If a crash interrupted the making of the database, our families are missing: nothing was
   // written.
-  if (std::ranges::find(families, kMetaFamily) == families.end()) return TableFiles{};
+  if (!std::ranges::contains(families, kMetaFamily)) return TableFiles{};
 
   // Opened without the entries: even if they are damaged, the metadata can be read.
   const std::vector<rocksdb::ColumnFamilyDescriptor> descriptors = {
