@@ -54,7 +54,9 @@ endfunction()
 
 function(raftkv_use_profile name profile)
   target_link_libraries(${name} PRIVATE raftkv_${profile}_flags)
-  target_precompile_headers(${name} REUSE_FROM raftkv_${profile}_headers)
+  if(NOT CMAKE_DISABLE_PRECOMPILE_HEADERS)
+    target_precompile_headers(${name} REUSE_FROM raftkv_${profile}_headers)
+  endif()
 endfunction()
 
 # To shorten the first build, modules that are not on the path of requests are compiled with -Og. The presets of
