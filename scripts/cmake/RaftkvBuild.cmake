@@ -6,6 +6,8 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   set(gcc g++)
   execute_process(COMMAND ${gcc} -print-file-name= OUTPUT_VARIABLE gcc_directory OUTPUT_STRIP_TRAILING_WHITESPACE)
   string(APPEND CMAKE_CXX_FLAGS " --gcc-install-dir=${gcc_directory}")
+  # Clang 22 rejects the compile-time checks of format strings in Debian's fmt. GCC still performs them.
+  add_compile_definitions(FMT_CONSTEVAL=)
 endif()
 execute_process(COMMAND ${gcc} -dumpversion OUTPUT_VARIABLE gcc_version OUTPUT_STRIP_TRAILING_WHITESPACE)
 if(NOT gcc_version VERSION_GREATER_EQUAL 16)

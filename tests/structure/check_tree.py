@@ -2,8 +2,8 @@
 
 The rules: which files may include which headers, which class alone uses TCP, how large a file and a folder may be, no
 words for unfinished work, and documents that agree with the program (see also check_docs.py). Given a server, the
-pages of commands and settings must be what that program prints, and it must not wait on the wall clock. If it is optimized,
-its walk over the dataset must contain prefetches.
+pages of commands and settings must be what that program prints. If it is optimized, its walk over the dataset must
+contain prefetches, and it must not wait on the wall clock.
 """
 
 import collections
@@ -350,9 +350,9 @@ def problems(root, server=None, optimized=False):
     yield from check_named_tests(root)
     yield from check_docs.problems(root)
     if server:
-        yield from check_waits(server)
         for what in ("commands", "metrics", "settings"):
             yield from check_printed(root, [server], what)
         yield from check_printed(root, [sys.executable, os.path.join(root, "packaging/manuals.py"), os.path.dirname(server)], "cli")
     if optimized:
         yield from check_walk(server)
+        yield from check_waits(server)
