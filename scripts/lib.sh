@@ -370,7 +370,7 @@ bootstrap_debian() {
   say force-unsafe-io >"$root/etc/dpkg/dpkg.cfg.d/unsafe-io"
   # How to reach the network depends on this machine.
   cp /etc/resolv.conf /etc/hosts "$root/etc/"
-  apt-config dump Acquire::http Acquire::https >"$root/etc/apt/apt.conf.d/90machine"
+  apt-config dump Acquire::http Acquire::https Acquire::Check-Valid-Until >"$root/etc/apt/apt.conf.d/90machine"
   [[ ! -r /etc/ssl/certs/ca-certificates.crt ]] ||
     install -D -m 644 /etc/ssl/certs/ca-certificates.crt "$root/etc/ssl/machine-ca.crt"
 }

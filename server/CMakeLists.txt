@@ -2,7 +2,8 @@
 raftkv_module(command DIRS command LINK raftkv_data raftkv_snapshot raftkv_resp PkgConfig::crypto fmt::fmt UNIT 30)
 target_link_libraries(raftkv_command PRIVATE ${RE2_LIBRARY})
 # GCC vectorizes these loops only at -O3.
-set_source_files_properties(command/bitmap/combine.cc PROPERTIES COMPILE_OPTIONS $<$<CONFIG:Release>:-O3>)
+set_source_files_properties(command/bitmap/combine.cc PROPERTIES
+  COMPILE_OPTIONS $<$<AND:$<CONFIG:Release>,$<CXX_COMPILER_ID:GNU>>:-O3>)
 raftkv_module(lua DIRS lua LINK raftkv_base raftkv_resp PkgConfig::crypto lua_libraries fmt::fmt)
 raftkv_module(replica DIRS replica session LINK raftkv_command raftkv_lua raftkv_raft raftkv_snapshot absl::inlined_vector
   PROFILE hot)
