@@ -32,7 +32,7 @@ done
 # Its libraries are for arm64 only, because not all of them can be installed for two architectures.
 in_root() { "$ROOT/scripts/dev/bare_debian.sh" --suite "${1/arm64/testing}" --dir "$roots/$1" "${@:2}"; }
 
-cross='dpkg --add-architecture arm64 && export RAFTKV_LIBRARY_ARCH=arm64 && scripts/bootstrap.sh build cross test'
+cross='dpkg --add-architecture arm64 && export RAFTKV_LIBRARY_ARCH=arm64 && scripts/bootstrap.sh build cross'
 
 # Builds the tarball for arm64, and puts its programs into /programs of that root. Each has a wrapper that starts it in
 # the emulator.
