@@ -234,11 +234,14 @@ bool Replica::process_ready() {
   if (!consensus_.has_ready(applier_.accepts_entries())) return false;
   raft::Ready ready = consensus_.take_ready(applier_.accepts_entries());
   applier_.enqueue_committed(std::move(ready.apply));
-  sync_role_with_core();
   for (const raft::ReadGrant& grant : ready.reads) {
     read_barrier_.on_grant(grant);
     stats().reads_granted += grant.last - grant.first + 1;
   }
+  // The standby thread may have collected these grants and then stepped down. Their reads are
+  // confirmed first, because the change of role redirects all others.
+  read_barrier_.on_applied(state_.applied_index());
+  sync_role_with_core();
   dataset_.send_snapshots(ready.snapshots);
   return true;
 }

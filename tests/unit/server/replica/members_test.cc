@@ -412,6 +412,21 @@ TEST(Transfer, AnElectionThatIsInProgressIsRedirectedToTheTarget) {
   EXPECT_THAT(writer.call("SET a 1"), StartsWith("-CLUSTERDOWN "));
 }
 
+TEST(Transfer, AReadThatTheStandbyHasConfirmedIsAnswered) {
+  test::OneNode node({}, 3);
+  test::Client admin(node);
+  test::Client reader(node);
+  ASSERT_TRUE(reader.send("SCAN 0"));
+  ASSERT_FALSE(admin.send("RAFT.TRANSFER 2"));
+  node.turn();
+  node.deliver_answers();
+  node.replica().consensus().shared().standby_turn(/*main_cpu_us=*/0);
+  ASSERT_THAT(node.told_to_lead, ElementsAre(2));
+  node.depose();
+  node.settle();
+  EXPECT_EQ(reader.take(), "*2\r\n$1\r\n0\r\n*0\r\n");
+}
+
 TEST(Transfer, AFollowerHoldsCommandsDuringTheElectionButNotForEver) {
   test::OneNode node({}, 3);
   test::Client writer(node);
