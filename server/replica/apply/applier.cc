@@ -40,7 +40,7 @@ Applier::Applier(Consensus& consensus, StateMachine& state, DatasetLifecycle& da
 
 void Applier::enqueue_committed(std::vector<raft::Entry> committed) {
   std::ranges::move(committed, std::back_inserter(unapplied_));
-  while (more() && batches_.in_flight() != 0 &&
+  while (more() && (batches_.in_flight() != 0 || !consensus_.is_leader()) &&
          unapplied_.front().term == consensus_.leading_term()) {
     apply_next();
   }

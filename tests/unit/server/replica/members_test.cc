@@ -427,6 +427,24 @@ TEST(Transfer, AReadThatTheStandbyHasConfirmedIsAnswered) {
   EXPECT_EQ(reader.take(), "*2\r\n$1\r\n0\r\n*0\r\n");
 }
 
+TEST(Transfer, AConfirmedReadIsAnsweredIfItsIndexCoversAnInternalEntry) {
+  test::OneNode node({}, 3);
+  test::Client reader(node);
+  server::Consensus& consensus = node.replica().consensus();
+  consensus.propose(server::InternalEntry{server::DigestCheck{}});
+  node.turn();
+  node.finish_writes();
+  node.deliver_answers();
+  ASSERT_TRUE(reader.send("SCAN 0"));
+  node.replica().read_barrier().start_round();
+  consensus.shared().standby_turn(/*main_cpu_us=*/0);
+  node.deliver_answers();
+  consensus.shared().standby_turn(/*main_cpu_us=*/0);
+  node.depose();
+  node.settle();
+  EXPECT_EQ(reader.take(), "*2\r\n$1\r\n0\r\n*0\r\n");
+}
+
 TEST(Transfer, AFollowerHoldsCommandsDuringTheElectionButNotForEver) {
   test::OneNode node({}, 3);
   test::Client writer(node);
