@@ -5,7 +5,7 @@
 # The server is optimized by a profile. --build-arg DEB_BUILD_OPTIONS=nopgo selects the ordinary build, which is quicker.
 # --build-context packages=DIRECTORY installs existing packages for Debian 13 instead of compiling, as a release does.
 ARG BASE=debian:13-slim
-# Any image with /bin/micromamba, which installs the compiler.
+# Any image with /bin/micromamba, which installs the compiler. For Podman, set its full name, including the registry.
 ARG MICROMAMBA=mambaorg/micromamba:2
 FROM ${MICROMAMBA} AS micromamba
 

@@ -5,7 +5,7 @@
 #   scripts/tarball.sh [--ordinary | --arm64] [DIR]     output directory (default: build-tarball/)
 #
 #   --ordinary   use the build in build/, without profile-guided optimization (PGO)
-#   --arm64      use the cross build in build-arm64/, also without PGO; see scripts/dev/platforms.sh
+#   --arm64      use the cross build in build-arm64/, also without PGO. Only Debian 14 has the compiler; see scripts/dev/platforms.sh
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"

@@ -6,6 +6,9 @@
 # A program that is already recent enough is left alone. The others go to /opt/raftkv-toolchain and become the machine's
 # defaults, through /usr/local/bin. GCC's runtime libraries also take precedence over the distribution's, so use this
 # script on a build machine or in a container. It requires root and micromamba (https://mamba.readthedocs.io).
+#
+# To uninstall, delete that directory, its links and wrappers in /usr/local/bin, and
+# /etc/ld.so.conf.d/00-raftkv-toolchain.conf. Then run ldconfig.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
@@ -29,7 +32,7 @@ is_at_least() {
 # install_package DIRECTORY PACKAGE. Each has its own directory, so that GCC cannot link the libraries that the others bring.
 install_package() {
   ((EUID == 0)) || die "installing $2 requires root"
-  command -v micromamba >/dev/null || die "installing $2 requires micromamba; see https://mamba.readthedocs.io"
+  command -v micromamba >/dev/null || die "installing $2 requires micromamba in root's PATH, for example in /usr/local/bin; see https://mamba.readthedocs.io"
   say "Installing $2 in $home/$1"
   rm -rf "${home:?}/$1"
   micromamba create --yes --quiet --prefix "$home/$1" --override-channels --channel conda-forge "$2"
@@ -48,6 +51,8 @@ install_gcc() {
   # With this sysroot, the compiler uses the machine's headers and libraries.
   for name in gcc g++ cc c++; do
     printf '#!/bin/sh\nexec %s --sysroot=/ "$@"\n' "$home/gcc/bin/$triplet-$name" | install /dev/stdin "/usr/local/bin/$name"
+    # ccache identifies a compiler by this time, which must be the same for each installation.
+    touch --reference="$home/gcc/bin/$triplet-$name" "/usr/local/bin/$name"
   done
 }
 

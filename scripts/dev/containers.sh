@@ -11,7 +11,7 @@
 #   --built         use the images raftkv:latest and raftkv:redis as they are
 #   --keep          leave the cluster running
 #
-# Needs root, and installs Podman. The ports that docker-compose.yml publishes must be free.
+# Needs root and micromamba, and installs Podman. The ports that docker-compose.yml publishes must be free.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
@@ -23,7 +23,7 @@ while (($#)); do
   case "$1" in
     -h | --help) usage; exit 0 ;;
     --base) (($# >= 2)) || die "--base needs an image"; base=(--build-arg "BASE=$2"); shift 2 ;;
-    --debootstrap) base=(--build-arg MICROMAMBA=localhost/raftkv-debian:13 --build-arg BASE=localhost/raftkv-debian:13); shift ;;
+    --debootstrap) base=(--build-arg BASE=localhost/raftkv-debian:13); shift ;;
     --built) built=true; shift ;;
     --keep) keep=true; shift ;;
     *) die "unknown argument '$1'; see --help" ;;
@@ -72,7 +72,6 @@ compose() {
 
 make_debian() {
   bootstrap_debian trixie "$work/debian"
-  install "$(command -v micromamba)" "$work/debian/usr/bin/" || die "--debootstrap needs micromamba; see https://mamba.readthedocs.io"
   tar -C "$work/debian" -cf - . |
     podman import --quiet --change ENV=MAMBA_SSL_VERIFY=/etc/ssl/machine-ca.crt - localhost/raftkv-debian:13 >/dev/null
   rm -rf "$work/debian"
@@ -82,13 +81,16 @@ build_image() {
   if [[ "${base[*]}" == *localhost/raftkv-debian:13 ]] && ! podman image exists localhost/raftkv-debian:13; then
     make_debian
   fi
+  # Podman cannot resolve the short name of micromamba's image.
+  install -D "$(command -v micromamba)" "$work/micromamba/bin/micromamba" || die "needs micromamba; see https://mamba.readthedocs.io"
+  tar -C "$work/micromamba" -cf - . | podman import --quiet - localhost/raftkv-micromamba >/dev/null
   # The ordinary build, as in the Compose file. With this cache the next build compiles only changed files.
   local cache="${XDG_CACHE_HOME:-$HOME/.cache}/raftkv-image"
   mkdir -p "$cache"
   say "== The image"
   # Podman's own image format can't hold the health check.
   local build=(podman build --format docker --volume "$cache:/root/.cache/ccache" "${base[@]}" --build-arg DEB_BUILD_OPTIONS=nopgo
-    -f "$ROOT/docker/Dockerfile")
+    --build-arg MICROMAMBA=localhost/raftkv-micromamba -f "$ROOT/docker/Dockerfile")
   "${build[@]}" -t raftkv "$ROOT"
   "${build[@]}" --target redis -t raftkv:redis "$ROOT"
 }

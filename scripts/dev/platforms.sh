@@ -55,8 +55,8 @@ build_for_outside() {
   local libraries="$roots/$1/usr/lib/x86_64-linux-gnu"
   in_root "$1" -- 'scripts/bootstrap.sh build && scripts/build.sh release raftkv-server raftkv-cli'
   install -D -t "$roots/$1/programs" "$roots/$1"/raftkv/build/raftkv-{server,cli}
-  patchelf --set-interpreter "$libraries/ld-linux-x86-64.so.2" --force-rpath --set-rpath "$libraries" \
-    "$roots/$1"/programs/*
+  patchelf --set-interpreter "$libraries/ld-linux-x86-64.so.2" --force-rpath \
+    --set-rpath "$roots/$1/opt/raftkv-toolchain/gcc/runtime:$libraries" "$roots/$1"/programs/*
 }
 
 check_bookworm() { in_root bookworm --tests; }
