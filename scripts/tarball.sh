@@ -1,11 +1,10 @@
 #!/usr/bin/env bash
 # Builds raftkv-VERSION-linux-ARCH.tar.gz, with statically linked binaries that need only a Linux kernel. They are linked
-# from the object code that `scripts/test.sh --pgo` tests. Requires Debian 13 or 14, and a Debian mirror for four source packages.
+# from the object code that `scripts/test.sh --pgo` tests. Requires Debian 13, and a Debian mirror for four source packages.
 #
-#   scripts/tarball.sh [--ordinary | --arm64] [DIR]     output directory (default: build-tarball/)
+#   scripts/tarball.sh [--ordinary] [DIR]     output directory (default: build-tarball/)
 #
 #   --ordinary   use the build in build/, without profile-guided optimization (PGO)
-#   --arm64      use the cross build in build-arm64/, also without PGO. Only Debian 14 has the compiler; see scripts/dev/platforms.sh
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
@@ -15,13 +14,11 @@ build="$ROOT/build-pgo"
 case "${1:-}" in
   -h | --help) usage; exit 0 ;;
   --ordinary) preset=release build="$ROOT/build"; shift ;;
-  --arm64) preset=arm64 build="$ROOT/build-arm64"; shift ;;
   -*) die "unknown argument '$1'; see --help" ;;
 esac
 (($# <= 1)) || die "too many arguments (the option must come before the directory); see --help"
 out="$(absolute "${1:-$ROOT/build-tarball}")"
-suite="$(sed -nE 's/^VERSION_CODENAME=(trixie|forky)$/\1/p' /etc/os-release)"
-[[ -n "$suite" ]] || die "requires Debian 13 or 14; on other systems, run it with scripts/dev/bare_debian.sh"
+grep -qsx VERSION_CODENAME=trixie /etc/os-release || die "requires Debian 13; on other systems, run it with scripts/dev/bare_debian.sh"
 "$ROOT/scripts/bootstrap.sh" build tarball
 "$ROOT/scripts/build.sh" "$preset" raftkv-server raftkv-cli
 
@@ -58,7 +55,7 @@ from_source() {
   [[ ! -e "$archive" ]] || return 0
   say "Compiling $source"
   mkdir -p "$stage/$1" "$build/static"
-  log="$( (cd "$stage/$1" && debian_source "$suite" "$source" && cd ./*/ && "compile_$1" "$archive") 2>&1)" ||
+  log="$( (cd "$stage/$1" && debian_source trixie "$source" && cd ./*/ && "compile_$1" "$archive") 2>&1)" ||
     die "could not compile $source; if the mirror has a newer version, upgrade $2: $(tail -n 20 <<<"$log")"
 }
 from_source fmt libfmt-dev

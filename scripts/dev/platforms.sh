@@ -34,18 +34,18 @@ in_root() { "$ROOT/scripts/dev/bare_debian.sh" --suite "${1/arm64/testing}" --di
 
 cross='dpkg --add-architecture arm64 && export RAFTKV_LIBRARY_ARCH=arm64 && scripts/bootstrap.sh build cross'
 
-# Builds the tarball for arm64, and puts its programs into /programs of that root. Each has a wrapper that starts it in
-# the emulator.
+# Puts the programs for arm64 into /programs of that root. Each has a wrapper that starts it in the emulator, with the
+# root's libraries.
 build_for_qemu() {
   local program programs="$roots/arm64/programs"
-  in_root arm64 -- "$cross && rm -rf build-tarball && scripts/tarball.sh --arm64"
+  in_root arm64 -- "$cross && scripts/build.sh arm64 raftkv-server raftkv-cli"
   mkdir -p "$programs"
   cp "$roots/arm64/usr/bin/qemu-aarch64" "$programs/"
   for program in raftkv-server raftkv-cli; do
-    tar -xOf "$roots"/arm64/raftkv/build-tarball/*.tar.gz --wildcards "*/bin/$program" >"$programs/$program.arm64"
+    cp "$roots/arm64/raftkv/build-arm64/$program" "$programs/$program.arm64"
     # shellcheck disable=SC2016  # the wrapper expands these
-    printf '#!/bin/sh\nexec "${0%%/*}/qemu-aarch64" "$0.arm64" "$@"\n' >"$programs/$program"
-    chmod +x "$programs/$program"{,.arm64}
+    printf '#!/bin/sh\nexec "${0%%/*}/qemu-aarch64" -L "${0%%/*}/.." "$0.arm64" "$@"\n' >"$programs/$program"
+    chmod +x "$programs/$program"
   done
 }
 
