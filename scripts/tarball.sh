@@ -108,7 +108,9 @@ for package in $packages; do
   cp "/usr/share/doc/${package%:*}/copyright" "$stage/$name/licenses/${package%:*}.txt"
   dpkg-query -W -f '${Package} ${Version} (source: ${source:Package} ${source:Version})\n' "$package"
 done >"$stage/$name/licenses/PACKAGES"
-say "libstdc++ and libgcc $("$cxx" -dumpfullversion) (source: GCC; GPL-3 with the GCC Runtime Library Exception)" >>"$stage/$name/licenses/PACKAGES"
+# The compiler is not Debian's, but its libraries have the same licence.
+cp /usr/share/doc/libstdc++6/copyright "$stage/$name/licenses/libstdc++.txt"
+say "libstdc++ $("$cxx" -dumpfullversion) (source: gcc $("$cxx" -dumpfullversion))" >>"$stage/$name/licenses/PACKAGES"
 cp -rL /usr/share/common-licenses "$stage/$name/licenses/"
 
 install -D -t "$stage/$name/scripts" "$ROOT"/scripts/{lib,start_cluster,stop_cluster}.sh
