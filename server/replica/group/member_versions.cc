@@ -76,6 +76,9 @@ VersionStatus MemberVersions::status() const {
 }
 
 Result<uint32_t> MemberVersions::common() const {
+  // A removed leader still applies the entries that it proposes, but status() does not list it.
+  if (!members_.belongs())
+    return std::unexpected("TRYAGAIN the leader is being removed from the cluster");
   const VersionStatus all = status();
   const auto [oldest, newest] =
       std::ranges::minmax_element(all.supported, {}, [](const auto& one) { return one.second; });

@@ -42,7 +42,8 @@ class MemberVersions {
   // True if the member has recently reported that it supports the cluster's version.
   bool is_up_to_date(raft::NodeId id) const { return supported_by(id) >= state_.cluster_version(); }
   // The newest version that all members support. The error, for a client, names a member that is
-  // silent, or that keeps the others from a newer version than the cluster's.
+  // silent, or that keeps the others from a newer version than the cluster's. Also fails if this
+  // node is not a member.
   Result<uint32_t> common() const;
 
  private:

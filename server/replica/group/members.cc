@@ -72,7 +72,7 @@ void Members::sync_with_core() {
   const bool changed = refresh();
   const bool committed = in_force_.index <= consensus_.commit_index();
   if (!changed && host_notified_ && committed == notified_committed_) return;
-  if (changed || !host_notified_) limits_.follow(in_force());
+  if (changed || !host_notified_) limits_.follow(in_force(), consensus_.id());
   host_notified_ = true;
   notified_committed_ = committed;
   consensus_.ports().membership_changed(status(), members_);

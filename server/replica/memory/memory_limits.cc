@@ -32,13 +32,13 @@ void MemoryLimits::learn_size(raft::NodeId member, uint64_t memory) {
   update();
 }
 
-void MemoryLimits::follow(const raft::Membership& membership) {
+void MemoryLimits::follow(const raft::Membership& membership, raft::NodeId self) {
   const auto has_left = [&](const auto& other) {
     return !membership.contexts.contains(other.first);
   };
   std::erase_if(others_, has_left);
   std::erase_if(sizes_, has_left);
-  member_count_ = membership.contexts.size();
+  other_members_ = membership.contexts.size() - membership.contexts.count(self);
   changed_ = true;
   update();
 }

@@ -35,8 +35,8 @@ class MemoryLimits {
   void learn(raft::NodeId member, uint64_t bytes);
   void learn_size(raft::NodeId member, uint64_t memory);
   // Forgets the limits of nodes that are not members any more, and schedules a broadcast for new
-  // members.
-  void follow(const raft::Membership& membership);
+  // members. `self` is this node, which may lead for a while after its removal.
+  void follow(const raft::Membership& membership, raft::NodeId self);
   // The smallest limit that is known; 0: none. The limit of a member that is down still counts.
   uint64_t smallest() const { return smallest_; }
   // The plan for this node's memory and its own limit.
@@ -44,7 +44,7 @@ class MemoryLimits {
   // The same for smallest(), but its headroom and entry sizes are those that all members afford.
   const MemoryPlan& common_plan() const { return common_plan_; }
   // True if a member has not announced its memory: it runs release 1.3, or is down.
-  bool has_unknown_member() const { return sizes_.size() + 1 < member_count_; }
+  bool has_unknown_member() const { return sizes_.size() < other_members_; }
 
   // Another member's limit that is in force because it is lower than this node's.
   struct Reduction {
@@ -76,7 +76,7 @@ class MemoryLimits {
   raft::MonotonicUs resend_at_us_ = 0;
   std::map<raft::NodeId, uint64_t> others_;
   std::map<raft::NodeId, uint64_t> sizes_;  // of the other members
-  size_t member_count_ = 0;
+  size_t other_members_ = 0;
   uint64_t smallest_ = 0;
   MemoryPlan own_plan_;
   MemoryPlan common_plan_;

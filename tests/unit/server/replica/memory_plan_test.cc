@@ -82,7 +82,7 @@ TEST(MemoryPlan, TheMemberWithTheLeastMemoryLimitsTheHeadroomButNotMaxmemory) {
   MemoryLimits limits(mib(700), mib(8192));
   raft::Membership membership;
   membership.contexts = {{1, ""}, {2, ""}, {3, ""}};
-  limits.follow(membership);
+  limits.follow(membership, 1);
   limits.learn_size(2, mib(8192));
   EXPECT_EQ(limits.common_plan().headroom, released_headroom(mib(700))) << "node 3 is unknown";
   limits.learn_size(3,
@@ -92,7 +92,18 @@ TEST(MemoryPlan, TheMemberWithTheLeastMemoryLimitsTheHeadroomButNotMaxmemory) {
   limits.learn_size(3, mib(256));
   EXPECT_EQ(limits.smallest(), mib(700));
   membership.contexts.erase(3);
-  limits.follow(membership);
+  limits.follow(membership, 1);
+  EXPECT_EQ(limits.common_plan().headroom, mib(700));
+}
+
+TEST(MemoryPlan, ARemovedLeaderCountsEachMemberWhoseMemoryIsUnknown) {
+  MemoryLimits limits(mib(700), mib(8192));
+  raft::Membership membership;
+  membership.contexts = {{2, ""}, {3, ""}};
+  limits.follow(membership, 1);
+  limits.learn_size(2, mib(8192));
+  EXPECT_EQ(limits.common_plan().headroom, released_headroom(mib(700)));
+  limits.learn_size(3, mib(8192));
   EXPECT_EQ(limits.common_plan().headroom, mib(700));
 }
 
@@ -125,7 +136,7 @@ TEST(EntryLimit, NoHigherLimitIsAdvisedThanEveryMemberAffords) {
   EXPECT_THAT(memory.advice_for_entry(mib(20)), HasSubstr("add memory"));
   raft::Membership membership;
   membership.contexts = {{1, ""}, {2, ""}};
-  memory.limits().follow(membership);
+  memory.limits().follow(membership, 1);
   EXPECT_THAT(memory.advice_for_entry(mib(10)), HasSubstr("upgrade every node"));
 }
 

@@ -652,13 +652,13 @@ raft::Membership members(std::vector<raft::NodeId> ids) {
 
 TEST(MemoryLimits, TheSmallestOfAllMembersCounts) {
   MemoryLimits limits(500);
-  limits.follow(members({1, 2, 3}));
+  limits.follow(members({1, 2, 3}), 1);
   limits.learn(2, 300);
   limits.learn(3, 400);
   EXPECT_EQ(limits.smallest(), 300u);
   limits.learn(2, 0);
   EXPECT_EQ(limits.smallest(), 400u) << "no limit is not the smallest";
-  limits.follow(members({1, 2}));
+  limits.follow(members({1, 2}), 1);
   EXPECT_EQ(limits.smallest(), 500u) << "node 3 was removed";
   limits.set_own(0);
   EXPECT_EQ(limits.smallest(), 0u);
@@ -674,7 +674,7 @@ TEST(MemoryLimits, EachReductionAndItsEndAreReportedOnce) {
   EXPECT_EQ(limits.take_changed_reduction(), (MemoryLimits::Reduction{.member = 3, .bytes = 300}));
   limits.learn(3, 300);
   EXPECT_FALSE(limits.take_changed_reduction());
-  limits.follow(members({1, 2}));
+  limits.follow(members({1, 2}), 1);
   EXPECT_EQ(limits.take_changed_reduction(), MemoryLimits::Reduction{});
 }
 
@@ -687,7 +687,7 @@ TEST(MemoryLimits, AreReportedAtOnceAndAgain) {
   EXPECT_TRUE(limits.take_due_message(11'000'000, 1)) << "the first may have been lost";
   limits.set_own(600);
   EXPECT_EQ(MemoryLimits::decode(limits.take_due_message(11'000'001, 1).value()), 600u);
-  limits.follow(members({1, 2}));
+  limits.follow(members({1, 2}), 1);
   EXPECT_TRUE(limits.take_due_message(11'000'002, 1)) << "somebody may be new";
   limits.set_own(0);
   EXPECT_EQ(MemoryLimits::decode(limits.take_due_message(11'000'003, 1).value()), 0u);

@@ -84,6 +84,28 @@ TEST(ClusterVersion, ANodeThatJoinsLearnsFromASideMessageThatItIsTooOld) {
   EXPECT_EQ(hear({.supported = kFuture, .cluster = kFuture}), kFuture);
 }
 
+// RAFT.MEMBERS REMOVE transfers leadership first, but a node can be elected during its removal.
+TEST(ClusterVersion, IsNotRaisedByAnOldLeaderThatIsBeingRemoved) {
+  server::ReplicaOptions options;
+  options.cluster_version_max = 1;
+  test::OneNode node(options, 3);
+  test::Client client(node);
+  node.supported_by = {{2, 2}, {3, 2}};
+  test::run_for_ms(node, 1100);
+  server::Members& members = node.replica().members();
+  ASSERT_TRUE(members.change({.kind = raft::MemberChange::Kind::kRemove, .id = 1}));
+  node.turn();
+  node.stop_followers_disks();
+  node.settle();
+  ASSERT_FALSE(members.belongs());
+  ASSERT_TRUE(node.replica().is_leader());
+  EXPECT_TRUE(client.send("RAFT.UPGRADE FINISH"));
+  EXPECT_THAT(client.take(), StartsWith("-TRYAGAIN the leader is being removed"));
+  node.wake_followers();
+  test::run_for_ms(node, 500);
+  EXPECT_EQ(node.too_new, 0u);
+}
+
 TEST_F(UnfinishedUpgrade, HidesNewLuaFeaturesFromScripts) {
   constexpr char kScript[] = "EVAL return(server.SERVER_NAME) 0";
   EXPECT_EQ(client.call(kScript), "$-1\r\n");
