@@ -23,8 +23,7 @@ grep -qsx VERSION_CODENAME=trixie /etc/os-release || die "requires Debian 13; on
 "$ROOT/scripts/build.sh" "$preset" raftkv-server raftkv-cli
 
 cxx="$(sed -n 's/^set(CMAKE_CXX_COMPILER "\(.*\)")$/\1/p' "$build"/CMakeFiles/*/CMakeCXXCompiler.cmake | tail -n 1)"
-triplet="$("$cxx" -print-multiarch)"
-arch="$(dpkg-architecture --host-type "$triplet" --query DEB_HOST_ARCH 2>/dev/null)"
+arch="$(dpkg --print-architecture)"
 name="raftkv-$(source_version)-linux-$arch"
 stage="$(mktemp -d)"
 trap 'rm -rf "$stage"' EXIT
@@ -32,16 +31,13 @@ flags=(-O2 -fPIE -fstack-protector-strong -D_FORTIFY_SOURCE=2)
 
 # --- libraries of which Debian has no usable archive
 
-compile_fmt() { "$cxx" "${flags[@]}" -std=c++20 -Iinclude -c src/format.cc && "$triplet-ar" rcs "$1" format.o; }
-compile_liblzf() { "$triplet-gcc" "${flags[@]}" -c lzf_{c,d}.c && "$triplet-ar" rcs "$1" lzf_{c,d}.o; }
+compile_fmt() { "$cxx" "${flags[@]}" -std=c++20 -Iinclude -c src/format.cc && ar rcs "$1" format.o; }
+compile_liblzf() { gcc "${flags[@]}" -c lzf_{c,d}.c && ar rcs "$1" lzf_{c,d}.o; }
 compile_libunwind() {
   ./configure CFLAGS="${flags[*]}" --disable-{shared,cxx-exceptions,minidebuginfo,zlibdebuginfo,tests,documentation} &&
     make -C src -j "$(nproc)" libunwind.la && cp src/.libs/libunwind.a "$1"
 }
-compile_isal() {
-  make -f Makefile.unx -j "$(nproc)" lib units=crc CC="$triplet-gcc" AR="$triplet-ar" host_cpu="${triplet%%-*}" &&
-    cp bin/isa-l.a "$1"
-}
+compile_isal() { make -f Makefile.unx -j "$(nproc)" lib units=crc && cp bin/isa-l.a "$1"; }
 
 # from_source LIBRARY PACKAGE: compiles the source of this installed package, once, and adds it to `archives`.
 archives=()
@@ -68,10 +64,10 @@ from_source isal libisal-dev
 
 "$cxx" "${flags[@]}" -c "$ROOT/packaging/tarball/static_runtime.cc" -o "$stage/static_runtime.o"
 # The shared libraries of the ordinary programs are replaced by their archives. The archives also need these.
-dependencies=(-lbz2 -llz4 -lsnappy -lz -lzstd "/usr/lib/$triplet"/libabsl_*.a)
+dependencies=(-lbz2 -llz4 -lsnappy -lz -lzstd "/usr/lib/$("$cxx" -print-multiarch)"/libabsl_*.a)
 # A GCC that was configured for an old glibc has weak references to the thread functions, which a static link leaves null.
 mapfile -t -O "${#dependencies[@]}" dependencies < <(for archive in libstdc++.a libgcc_eh.a; do
-  "$triplet-nm" --quiet "$("$cxx" -print-file-name="$archive")"
+  nm --quiet "$("$cxx" -print-file-name="$archive")"
 done | awk '$1 == "w" && $2 ~ /pthread/ { print "-Wl,-u," $2 }')
 
 # link_statically PROGRAM: repeats the program's last build step with archives.
