@@ -49,7 +49,7 @@ GATE = "gate"
 AREAS = {
     "product": "base client raft resp server storage *CMakeLists.txt scripts/cmake",
     "build": "*CMakeLists.txt CMakePresets.json scripts/cmake scripts/packages.txt base/math packaging/tarball "
-             "scripts/bootstrap.sh scripts/build.sh scripts/tarball.sh scripts/toolchain.sh scripts/bench/training.py",
+             "scripts/bootstrap.sh scripts/build.sh scripts/tarball.sh scripts/bench/training.py",
     "changes": "client/changes server/replica/*change* tests/sim/changes",
     "commands": "resp server/command server/lua storage/data tests/compat",
     "consensus": "raft server/replica server/session storage/log tests/linearizability tests/mutants tests/sim",
@@ -64,6 +64,8 @@ AREAS = {
     "sidecar": "client/proxy server/replica/observers server/session/*sidecar* tests/compat/sidecar_apps tests/sim/proxy",
     "threads": "server/net server/peer server/process server/standalone storage/disk storage/log storage/snapshot",
 }
+# This script names the compiler's version, so it is part of every area.
+TOOLCHAIN = "scripts/toolchain.sh"
 # The version is set after the checks have passed.
 VERSION_FILE = "server/command/core/version.h"
 
@@ -84,7 +86,7 @@ class Check(NamedTuple):
         return self.command.format(self.sizes[form == "short"]) if self.sizes else self.command
 
     def paths(self):
-        return [*AREAS[self.area].split(), *re.findall(r"scripts/dev/\w+\.sh", self.command), f":!{VERSION_FILE}"]
+        return [*AREAS[self.area].split(), *re.findall(r"scripts/dev/\w+\.sh", self.command), TOOLCHAIN, f":!{VERSION_FILE}"]
 
 
 def all_checks():

@@ -11,7 +11,7 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from scripts.dev.release_checks import AREAS, GATE, PROBES, RECORD, ROOT, VERSION_FILE, Check, all_checks, rotation
+from scripts.dev.release_checks import AREAS, GATE, PROBES, RECORD, ROOT, TOOLCHAIN, VERSION_FILE, Check, all_checks, rotation
 
 # The runner kills all of its children, so it needs a process of its own.
 RUNNER = """
@@ -64,7 +64,7 @@ class TheList(unittest.TestCase):
         self.assertEqual({check.area for check in all_checks()}, {GATE, *AREAS})
         files = [str(file.relative_to(ROOT)) for top in ROOT.iterdir() if not top.name.startswith(("build", "."))
                  for file in (top, *top.rglob("*"))]
-        for path in {VERSION_FILE, *" ".join(AREAS.values()).split()}:
+        for path in {TOOLCHAIN, VERSION_FILE, *" ".join(AREAS.values()).split()}:
             self.assertTrue(fnmatch.filter(files, path), path)
 
     def test_the_gate_upgrades_from_the_previous_release(self):
@@ -195,6 +195,11 @@ class TheRunner(unittest.TestCase):
             self.change(path)
             self.assertEqual(self.due(), due, path)
         self.assertEqual(self.ran(), ["short", "short"])
+
+    def test_another_compiler_makes_a_check_due(self):
+        self.expect(0, "--due")
+        self.change(TOOLCHAIN)
+        self.assertEqual(self.due(), ["campaign"])
 
     def test_a_later_failure_makes_a_check_due_again(self):
         self.expect(0)
