@@ -40,8 +40,10 @@ Applier::Applier(Consensus& consensus, StateMachine& state, DatasetLifecycle& da
 
 void Applier::enqueue_committed(std::vector<raft::Entry> committed) {
   std::ranges::move(committed, std::back_inserter(unapplied_));
-  while (more() && (batches_.in_flight() != 0 || !consensus_.is_leader()) &&
-         unapplied_.front().term == consensus_.leading_term()) {
+  while (more() && unapplied_.front().term == consensus_.leading_term()) {
+    // Without a batch, commands were undone after a stall. Their replay belongs to apply_slice().
+    const bool has_commands = unapplied_.front().kind == raft::EntryKind::kCommands;
+    if (batches_.in_flight() == 0 && (consensus_.is_leader() || has_commands)) return;
     apply_next();
   }
 }

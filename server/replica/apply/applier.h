@@ -34,7 +34,7 @@ class Applier final : private ReplayObserver {
   bool accepts_entries() const { return unapplied_.empty() && dataset_.may_apply(); }
   // Queues committed entries, and commits this leader's batches among them at once, so their
   // clients get their replies even if this node was deposed in the meantime. A deposed leader also
-  // applies the other entries of its term, because confirmed reads may wait for them.
+  // applies its entries without commands, because confirmed reads may wait for them.
   void enqueue_committed(std::vector<raft::Entry> committed);
   // Applies entries until this turn's time budget is used up.
   void apply_slice();

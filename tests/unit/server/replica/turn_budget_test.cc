@@ -38,6 +38,33 @@ TEST_F(TurnBudgets, EachEntryIsReplayedAsAWholeAndReadsRunInBetween) {
   }
 }
 
+TEST(TurnBudget, AlsoLimitsADeposedLeaderThatReplaysWhatItUndidAfterAStall) {
+  test::OneNode node(one_entry_a_turn(), 3);
+  test::Client client(node);
+  server::Consensus& consensus = node.replica().consensus();
+  const raft::Index before = consensus.last_index();
+  node.stop_followers_disks();
+  for (int entry = 0; entry < 3; ++entry) {
+    ASSERT_TRUE(client.send("INCR x"));
+    test::run_for_ms(node, 100);
+  }
+  ASSERT_TRUE(client.send("GET x"));
+  test::run_for_ms(node, 3000);
+  ASSERT_TRUE(node.replica().batches().empty());
+  node.wake_followers();
+  for (uint64_t cpu_us = 1; cpu_us <= 20; ++cpu_us) {
+    node.pass_ms(50);
+    consensus.shared().standby_turn(cpu_us);
+    node.deliver_answers();
+  }
+  ASSERT_EQ(consensus.commit_index(), before + 3);
+  node.depose();
+  node.turn();
+  EXPECT_EQ(node.replica().state().applied_index(), before + 1);
+  node.settle();
+  EXPECT_EQ(node.replica().state().applied_index(), before + 3);
+}
+
 TEST_F(TurnBudgets, ASnapshotInTheMiddleOfABacklogHasTheDataOfItsIndex) {
   const raft::Index before = follower.state().applied_index();
   receive_backlog();
