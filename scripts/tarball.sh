@@ -83,7 +83,7 @@ link_statically() {
     esac
   done
   # The linker's warnings are about functions that may call dlopen(); see static_runtime.cc.
-  (cd "$build" && "$cxx" -static-pie -pthread -s -Wl,-z,relro,-z,now,--gc-sections,-Map="$stage/$1.map" \
+  (cd "$build" && "$cxx" -static-pie -pthread -s -Wl,-z,relro,-z,now,--build-id,--gc-sections,-Map="$stage/$1.map" \
     -o "$stage/$name/bin/$1" "$stage/static_runtime.o" \
     -Wl,--start-group "${inputs[@]}" "${archives[@]}" "${dependencies[@]}" -Wl,--end-group "${allocator[@]}") >"$stage/log" 2>&1 ||
     die "could not link $1: $(grep -v -e warning: -e note: "$stage/log" | tail -n 20)"

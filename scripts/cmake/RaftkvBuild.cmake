@@ -204,6 +204,9 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT RAFTKV_SANITIZE)
   target_link_options(raftkv_options INTERFACE LINKER:-z,relro,-z,now)
 endif()
 
+# Debian's GCC passes these options by default, but others do not.
+target_link_options(raftkv_options INTERFACE LINKER:--build-id,--as-needed)
+
 include(CheckLinkerFlag)
 check_linker_flag(CXX -fuse-ld=mold RAFTKV_HAS_MOLD)
 if(RAFTKV_HAS_MOLD)

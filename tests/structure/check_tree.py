@@ -3,7 +3,7 @@
 The rules: which files may include which headers, which class alone uses TCP, how large a file and a folder may be, no
 words for unfinished work, and documents that agree with the program (see also check_docs.py). Given a server, the
 pages of commands and settings must be what that program prints. If it is optimized, its walk over the dataset must
-contain prefetches, and it must not wait on the wall clock.
+contain prefetches, it must not wait on the wall clock, and it must be linked as Debian links its programs.
 """
 
 import collections
@@ -298,6 +298,15 @@ def check_waits(server):
         yield f"{server}: a condition variable waits on the wall clock; see CLOCKWAIT in scripts/cmake/RaftkvBuild.cmake"
 
 
+def check_linking(server):
+    """Debuggers and profilers match a core dump with its program by the build ID. Each library becomes a package's dependency."""
+    if "Build ID" not in subprocess.check_output(["readelf", "--notes", server], text=True, timeout=60):
+        yield f"{server}: no build ID; see --build-id in scripts/cmake/RaftkvBuild.cmake"
+    unused = subprocess.run(["ldd", "--unused", server], capture_output=True, text=True, timeout=60).stdout
+    if "libabsl" in unused:
+        yield f"{server}: loads libraries that it does not use; see --as-needed in scripts/cmake/RaftkvBuild.cmake"
+
+
 def check_flags(root):
     """Each flag that is not a setting must have a row in docs/operating/configuration.md, and each row must be such a flag."""
     flags = set()
@@ -356,3 +365,4 @@ def problems(root, server=None, optimized=False):
     if optimized:
         yield from check_walk(server)
         yield from check_waits(server)
+        yield from check_linking(server)
