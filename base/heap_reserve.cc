@@ -3,6 +3,7 @@
 #include <sys/mman.h>
 
 #include <atomic>
+#include <iterator>
 #include <mutex>
 
 namespace raftkv::heap_reserve {
