@@ -345,9 +345,12 @@ bool SimCluster::check_succession(SimNode& slow, SlowPhase phase) {
     world_.after(400'000, [&probe = add_probe(/*think_us_max=*/20'000)] { probe.stop(); });
   }
   world_.run_until(world_.now_us() + 300'000);
-  // A main thread may still be in a long command that began among the random faults.
+  // A main thread may still be in a long command that began among the random faults. Its node also
+  // declines a transfer while it replays the backlog.
   const auto is_ready = [&](raft::NodeId id) {
-    return id == slow.id() || nodes_[id - 1]->applied_index() > committed;
+    SimNode& node = *nodes_[id - 1];
+    return id == slow.id() || (node.applied_index() > committed &&
+                               node.replica().dataset().fitness() == raft::Fitness::kFit);
   };
   if (!run_until(
           [&] { return leader() != nullptr && std::ranges::all_of(running_voters(), is_ready); },
