@@ -3,7 +3,7 @@
 The rules: which files may include which headers, which class alone uses TCP, how large a file and a folder may be, no
 words for unfinished work, and documents that agree with the program (see also check_docs.py). Given a server, the
 pages of commands and settings must be what that program prints. If it is optimized, its walk over the dataset must
-contain prefetches, it must not wait on the wall clock, and it must be linked as Debian links its programs.
+contain prefetches, it must not wait on the wall clock, and it must have a build ID and load no unused Abseil library.
 """
 
 import collections
