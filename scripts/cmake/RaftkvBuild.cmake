@@ -149,7 +149,13 @@ endfunction()
 # several checkouts share the cache. But with PGO, GCC must see the same paths in both steps.
 find_program(CCACHE ccache)
 if(CCACHE AND NOT RAFTKV_PGO AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
-  set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_COMMAND} -E env
+  # ccache does not recognize a wrapper script named c++. For an unknown compiler it creates the precompiled headers
+  # again in each new build directory, and then no other object is found in the cache.
+  set(compiler_type auto)
+  if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+    set(compiler_type gcc)
+  endif()
+  set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_COMMAND} -E env CCACHE_COMPILERTYPE=${compiler_type}
     CCACHE_SLOPPINESS=pch_defines,time_macros,include_file_mtime,include_file_ctime
     CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1 ${CCACHE} CACHE STRING "" FORCE)
 endif()
