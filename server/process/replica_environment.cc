@@ -89,7 +89,8 @@ void ReplicaEnvironment::cluster_is_newer(uint32_t version) {
   exit_because(
       fmt::format(
           "the cluster version is {}, but this node supports only versions up to {}. Exiting; the "
-          "data is intact. Start this node with the release that the other nodes are running",
+          "data is intact. Unless this node has been removed from the cluster, start it with the "
+          "release that the other nodes are running",
           version, config_.replica.cluster_version_max),
       EX_CONFIG);  // packaging/raftkv.service does not restart it then
 }
