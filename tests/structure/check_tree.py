@@ -302,8 +302,11 @@ def check_linking(server):
     """Debuggers and profilers match a core dump with its program by the build ID. Each library becomes a package's dependency."""
     if "Build ID" not in subprocess.check_output(["readelf", "--notes", server], text=True, timeout=60):
         yield f"{server}: no build ID; see --build-id in scripts/cmake/RaftkvBuild.cmake"
-    unused = subprocess.run(["ldd", "--unused", server], capture_output=True, text=True, timeout=60).stdout
-    if "libabsl" in unused:
+    # The exit code is also 1 for any unused library, so only the error output reveals a failure.
+    unused = subprocess.run(["ldd", "--unused", server], capture_output=True, text=True, timeout=60)
+    if unused.stderr:
+        yield f"{server}: ldd failed: {unused.stderr.strip()}"
+    if "libabsl" in unused.stdout:
         yield f"{server}: loads libraries that it does not use; see --as-needed in scripts/cmake/RaftkvBuild.cmake"
 
 
