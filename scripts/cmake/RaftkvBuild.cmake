@@ -49,6 +49,8 @@ function(raftkv_add_profile profile)
   file(CONFIGURE OUTPUT ${empty} CONTENT "")
   add_library(raftkv_${profile}_headers OBJECT EXCLUDE_FROM_ALL ${empty})
   target_link_libraries(raftkv_${profile}_headers PRIVATE raftkv_${profile}_flags)
+  # ccache compares the preprocessor's output, and would otherwise miss a library update that changes only a macro.
+  target_compile_options(raftkv_${profile}_headers PRIVATE $<$<CXX_COMPILER_ID:GNU>:-dD>)
   target_precompile_headers(raftkv_${profile}_headers PRIVATE <algorithm> <array> <charconv> <chrono> <cstdint>
     <cstring> <deque> <expected> <functional> <limits> <map> <memory> <optional> <set> <span> <string>
     <string_view> <unordered_map> <utility> <variant> <vector> <fmt/format.h> ${PROFILE_HEADERS})
