@@ -224,13 +224,14 @@ int main(int argc, char** argv) {
     if (!step) exit_on_startup_error(step.error().text, code, own_log);
   };
   const std::string unix_socket = config->unix_socket;
+  const bool imports_rdb = !config->import_rdb.empty();
   raftkv::server::Server server(std::move(*config));
   require(server.read_secret_files(), EX_CONFIG);
   require(server.resolve_hosts(), EX_CONFIG);
   if (FLAGS_check_config) {
     require(server.check_redis_files(), EX_CONFIG);
-    std::puts(
-        "The settings are valid. The node's own data and the import_rdb file were not checked.");
+    fmt::print("The settings are valid. The node's own data {} not checked.\n",
+               imports_rdb ? "and the import_rdb file were" : "was");
     std::fflush(stdout);
     _exit(0);  // only run() closes the server's event loop
   }

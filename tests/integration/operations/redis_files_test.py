@@ -278,7 +278,9 @@ class ChangedFiles(WithFiles):
     def test_a_check_names_the_file_to_import(self):
         self.assertIn("would import nothing, because dump.rdb", self.run_to_end("--check_config").stdout)
         self.leave_redis_data()
-        self.assertIn("would import dump.rdb", self.run_to_end("--check_config").stdout)
+        report = self.run_to_end("--check_config").stdout
+        self.assertIn("would import dump.rdb", report)
+        self.assertIn("The node's own data was not checked", report)
         self.assertIn("must be the first argument", self.refusal("--check_config", self.write("redis.conf")))
 
     def test_import_rdb_on_an_existing_node_explains_how_to_restore(self):
