@@ -86,7 +86,7 @@ class Check(NamedTuple):
         return self.command.format(self.sizes[form == "short"]) if self.sizes else self.command
 
     def paths(self):
-        return [*AREAS[self.area].split(), *re.findall(r"scripts/dev/\w+\.sh", self.command), TOOLCHAIN, f":!{VERSION_FILE}"]
+        return [*AREAS[self.area].split(), *re.findall(r"scripts/[\w/]+\.sh", self.command), TOOLCHAIN, f":!{VERSION_FILE}"]
 
 
 def all_checks():

@@ -188,9 +188,10 @@ class TheRunner(unittest.TestCase):
         self.assertEqual(self.due(), ["bad"])
 
     def test_a_check_is_due_until_it_has_passed_since_its_area_or_script_changed(self):
-        self.checks.append(Check("suite", "commands", ": scripts/dev/suite.sh"))
+        self.checks.append(Check("suite", "commands", ": scripts/dev/suite.sh scripts/test.sh"))
         self.assertEqual(self.due(), ["campaign", "suite"])
-        for path, due in ("README.md", []), (VERSION_FILE, []), ("raft/node.cc", ["campaign"]), ("scripts/dev/suite.sh", ["suite"]):
+        for path, due in (("README.md", []), (VERSION_FILE, []), ("raft/node.cc", ["campaign"]),
+                          ("scripts/dev/suite.sh", ["suite"]), ("scripts/test.sh", ["suite"])):
             self.expect(0, "--due")
             self.change(path)
             self.assertEqual(self.due(), due, path)
