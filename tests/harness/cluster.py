@@ -266,7 +266,7 @@ class Node:
         if isinstance(text, ErrorReply):
             raise AssertionError(f"INFO {section}: {text}")
         fields = {}
-        for line in text.decode().splitlines():
+        for line in text.decode(errors="replace").split("\r\n"):  # a backup's location can have any bytes
             if ":" in line and not line.startswith("#"):
                 name, value = line.split(":", 1)
                 fields[name] = value

@@ -201,6 +201,6 @@ class Attackers:
             self.cluster.wait_caught_up(node, PATIENCE_S)
             assert node.alive(), f"{node} ended, exit code {node.process.returncode}"
             with node.connect(PATIENCE_S) as connection:
-                fields = connection.call("INFO", "raft").decode().split()
-            assert f"raft_term:{self.term}" in fields, f"{node} has seen an election"
-            assert "raft_digest_mismatches:0" in fields, f"{node} has other data"
+                fields = connection.call("INFO", "raft").split(b"\r\n")
+            assert f"raft_term:{self.term}".encode() in fields, f"{node} has seen an election"
+            assert b"raft_digest_mismatches:0" in fields, f"{node} has other data"
