@@ -290,3 +290,15 @@ class Port(unittest.TestCase):
         with Cluster(1, flags=["--http_listen=off"]) as cluster:
             with self.assertRaises(ConnectionRefusedError):
                 get(cluster.nodes[0], "/livez")
+
+
+class BinaryText(unittest.TestCase):
+    def test_bytes_that_are_not_utf_8_break_no_report(self):
+        with Cluster(1) as cluster:
+            (node,) = cluster.nodes
+            self.assertEqual(node.call("RAFT.BACKUP", "EXPECT", b"/backup\xc4", 10), "OK")
+            node.call("EVAL", "return {err = ARGV[1]}", 0, b"CODE\xc4 text")
+            self.assertRegex(node.raft()["raft_backup0"], "location=/backup\ufffd$")
+            self.assertEqual(metrics(node)["raftkv_errors_total", "CODE_"], 1)
+            until(lambda: "/backup\ufffd" in str(cluster_status(node)), 30, "the status names the backup")
+            self.assertIn("/backup\ufffd", str(json.loads(cluster.run_cli("doctor", "--json").stdout)))
