@@ -43,6 +43,7 @@ make_image() {
   cp -L /bin/{sh,sleep,cat,date,grep,ls,mkdir,mv,cp,rm,sed,sync} "$root/bin"
   cp -L /usr/bin/{curl,cut,getent,head,od,openssl,rclone,redis-cli,seq,sha256sum,sort,tail,timeout,tr} "$root/bin"
   ldd "$root"/bin/* "$root"/usr/local/bin/raftkv-{server,cli} | grep -o '[[:space:]]/[^ ]*' | sort -u | xargs cp -L --parents -t "$root"
+  cp /etc/ld.so.cache "$root/etc" # GCC's runtime libraries may be outside the default search path
   echo "raftkv:x:10001:10001::/data:/bin/sh" >"$root/etc/passwd"
   tar -C "$root" -cf "$work/layer.tar" .
   layer="$(sha256sum <"$work/layer.tar" | cut -c 1-64)"
