@@ -109,17 +109,23 @@ class LargeValues(OneNode):
     @pytest.mark.timing
     def test_writes_to_large_values_do_not_wait_for_a_snapshot(self):
         """The snapshot must have the old state of all values, and its file is written at a limited rate."""
+        def main_thread_cpu_s():
+            cpu = self.node.info("cpu")
+            return float(cpu["used_cpu_user_main_thread"]) + float(cpu["used_cpu_sys_main_thread"])
+
         count, size = 12, 12 * MB
         for at in range(count):
             self.grow(f"big:{at}", size)
         taken = int(self.node.raft()["raft_snapshots_taken"])
         self.assertEqual(self.node.call("BGSAVE"), "Background saving started")
-        begun = time.monotonic()
+        begun, cpu_before = time.monotonic(), main_thread_cpu_s()
         with self.node.connect(60) as connection:
             lengths = connection.pipeline([("APPEND", f"big:{at}", "y") for at in range(count)])
-        took = time.monotonic() - begun
+        # Copying the values is not waiting, and with a sanitizer it takes longer than writing the file.
+        copying = main_thread_cpu_s() - cpu_before
+        waited = time.monotonic() - begun - copying
         self.assertEqual(lengths, [size + 1] * count)
         until(lambda: int(self.node.raft()["raft_snapshots_taken"]) > taken, 60, "the snapshot is written")
         # Writes that wait go on as soon as their value is in the file. For the last one that is shortly before the
         # file's end.
-        self.assertLess(took, 0.7 * (time.monotonic() - begun))
+        self.assertLess(waited, 0.7 * (time.monotonic() - begun - copying))

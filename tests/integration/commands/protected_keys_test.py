@@ -10,7 +10,7 @@ import unittest
 
 import pytest
 
-from tests.harness.cluster import HOST, Cluster, until
+from tests.harness.cluster import HOST, TIME_FACTOR, Cluster, until
 from tests.harness.in_folder import InFolder, call, setting
 from tests.harness.wire import Connection, ErrorReply
 
@@ -166,7 +166,7 @@ class OnOneNode(unittest.TestCase):
                     began = time.monotonic()
                     client.call("PING")
                     waits.append(time.monotonic() - began)
-            self.assertLess(max(waits), 0.1)
+            self.assertLess(max(waits), 0.1 * TIME_FACTOR)
             self.assertLess(node.call("EXISTS", *[f"cache:{page}" for page in range(200)]), 50)
 
 
