@@ -281,6 +281,7 @@ class ChangedFiles(WithFiles):
         report = self.run_to_end("--check_config").stdout
         self.assertIn("would import dump.rdb", report)
         self.assertIn("The node's own data was not checked", report)
+        self.assertIn("import_rdb file were not checked", self.run_to_end("--check_config", "--import_rdb=dump.rdb").stdout)
         self.assertIn("must be the first argument", self.refusal("--check_config", self.write("redis.conf")))
 
     def test_import_rdb_on_an_existing_node_explains_how_to_restore(self):
