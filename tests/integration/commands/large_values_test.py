@@ -118,6 +118,8 @@ class LargeValues(OneNode):
             self.grow(f"big:{at}", size)
         taken = int(self.node.raft()["raft_snapshots_taken"])
         self.assertEqual(self.node.call("BGSAVE"), "Background saving started")
+        # BGSAVE only schedules the snapshot, so the writes could arrive before it starts.
+        until(lambda: int(self.node.info("persistence")["current_save_keys_total"]) == count, 10, "the snapshot starts", pause=0.001)
         begun, cpu_before = time.monotonic(), main_thread_cpu_s()
         with self.node.connect(60) as connection:
             lengths = connection.pipeline([("APPEND", f"big:{at}", "y") for at in range(count)])
