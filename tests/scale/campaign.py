@@ -119,7 +119,8 @@ class Campaign:
         fields = node.info("everything")
         counted = {name: fields[name] for name in MUST_BE_ZERO if fields.get(name, "0") != "0"}
         assert not counted, f"{node} reports {counted}"
-        assert key_count(node) == keys, f"{node} has {key_count(node):,} keys instead of {keys:,}"
+        found = key_count(node)
+        assert found == keys, f"{node} has {found:,} keys instead of {keys:,}"
         used = int(fields["used_memory"])
         self.report.say(
             f"{node} has {keys:,} keys in {used / GB:.2f} GB ({used / int(fields['maxmemory']):.0%} of maxmemory); "

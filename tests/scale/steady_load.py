@@ -12,12 +12,15 @@ INTERVAL_S = 0.025
 HASHES_PER_WRITE = 10
 WRITE_S_MAX = 120
 # A writer's Nth write sets bit N of its key, so it can safely be repeated. It also changes some hashes and changes them
-# back, which makes a running snapshot or digest preserve their old values.
+# back, which makes a running snapshot or digest preserve their old values. It must not create a hash even briefly,
+# because INFO, from which the campaign takes the number of keys, is answered in the middle of a script.
 SCRIPT = """
 redis.call('SETBIT', KEYS[1], ARGV[1], 1)
 for i = 2, #KEYS do
-  redis.call('HSET', KEYS[i], 'visited', 1)
-  redis.call('HDEL', KEYS[i], 'visited')
+  if redis.call('EXISTS', KEYS[i]) == 1 then
+    redis.call('HSET', KEYS[i], 'visited', 1)
+    redis.call('HDEL', KEYS[i], 'visited')
+  end
 end
 return 1"""
 
