@@ -2,10 +2,12 @@
 // compared and hashed as integers.
 #pragma once
 
+// Debian 12's Abseil uses uintptr_t without including this header.
+#include <cstdint>
+
 #include <absl/container/flat_hash_map.h>
 
 #include <compare>
-#include <cstdint>
 #include <deque>
 #include <optional>
 #include <span>

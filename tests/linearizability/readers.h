@@ -2,6 +2,9 @@
 // The search must not overwrite a value that is still needed and can't be written again.
 #pragma once
 
+// Debian 12's Abseil uses uintptr_t without including this header.
+#include <cstdint>
+
 #include <absl/container/flat_hash_map.h>
 
 #include <vector>

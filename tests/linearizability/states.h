@@ -1,6 +1,9 @@
 // Interns the states of a search. A state is the values of all keys of the problem.
 #pragma once
 
+// Debian 12's Abseil uses uintptr_t without including this header.
+#include <cstdint>
+
 #include <absl/container/flat_hash_map.h>
 
 #include <optional>
