@@ -3,8 +3,6 @@ must not slow down other clients."""
 
 import time
 
-import pytest
-
 from tests.harness.cluster import SANITIZED, ClusterTestCase, until
 from tests.harness.wire import encode
 
@@ -106,28 +104,20 @@ class LargeValues(OneNode):
             for connection in connections:
                 connection.close()
 
-    @pytest.mark.timing
-    def test_writes_to_large_values_do_not_wait_for_a_snapshot(self):
-        """The snapshot must have the old state of all values, and its file is written at a limited rate."""
-        def main_thread_cpu_s():
-            cpu = self.node.info("cpu")
-            return float(cpu["used_cpu_user_main_thread"]) + float(cpu["used_cpu_sys_main_thread"])
 
+class SlowSnapshot(OneNode):
+    FLAGS = ("--snapshot_write_bytes=64KiB",)
+
+    def test_writes_to_large_values_do_not_wait_for_a_snapshot(self):
+        """One value takes three minutes at this rate. A write that waits lifts the limit, so the snapshot would write
+        the old value and release it."""
         count, size = 12, 12 * MB
         for at in range(count):
             self.grow(f"big:{at}", size)
-        taken = int(self.node.raft()["raft_snapshots_taken"])
         self.assertEqual(self.node.call("BGSAVE"), "Background saving started")
         # BGSAVE only schedules the snapshot, so the writes could arrive before it starts.
-        until(lambda: int(self.node.info("persistence")["current_save_keys_total"]) == count, 10, "the snapshot starts", pause=0.001)
-        begun, cpu_before = time.monotonic(), main_thread_cpu_s()
+        until(lambda: int(self.node.info("persistence")["current_save_keys_total"]) == count, 10, "the snapshot starts")
         with self.node.connect(60) as connection:
             lengths = connection.pipeline([("APPEND", f"big:{at}", "y") for at in range(count)])
-        # Copying the values is not waiting, and with a sanitizer it takes longer than writing the file.
-        copying = main_thread_cpu_s() - cpu_before
-        waited = time.monotonic() - begun - copying
         self.assertEqual(lengths, [size + 1] * count)
-        until(lambda: int(self.node.raft()["raft_snapshots_taken"]) > taken, 60, "the snapshot is written")
-        # Writes that wait go on as soon as their value is in the file. For the last one that is shortly before the
-        # file's end.
-        self.assertLess(waited, 0.7 * (time.monotonic() - begun - copying))
+        self.assertGreater(int(self.node.info("memory")["mem_retained_values"]), (count - 1) * size)
