@@ -15,7 +15,7 @@ import pytest
 from scripts.dev.select_tests import PLATFORM_TESTS
 from tests.harness import tolerance
 from tests.harness.beside_redis import newer_server
-from tests.harness.cluster import ROOT, TIME_FACTOR, ClusterTestCase, die_with_parent
+from tests.harness.cluster import ROOT, TIME_FACTOR, Cluster, ClusterTestCase, die_with_parent
 from tests.harness.own_network import enter_own_network
 from tests.harness.tiers import TIERS, tier_of, tiers_in
 
@@ -95,6 +95,8 @@ def pytest_collection_modifyitems(config, items):
 def pytest_runtest_setup(item):
     if mistake := mistake_in(item):
         item.runtest = functools.partial(pytest.fail, mistake, pytrace=False)
+    else:
+        keep_clusters_on_failure(item)  # pytest passes the item to unittest as the result object
     tolerance.longer_waits = not item.get_closest_marker("timing")
     tolerance.long_timeouts = tier(item) in ("quick", "ci") and not item.get_closest_marker("production_timeouts")
     # On a busy machine, any start may be slow enough for LOADING. Clients wait instead, unless the case removes this.
@@ -117,9 +119,14 @@ def newer_servers():
     newer_server("redis")
 
 
-def pytest_exception_interact(node):
-    if issubclass(getattr(node, "cls", None) or object, ClusterTestCase):
-        node.cls.any_failed = True
+def keep_clusters_on_failure(result):
+    """unittest tells only its result object about a failure. Cleanups and tearDownClass() cannot see it."""
+
+    def report(add, *details):
+        Cluster.note_failed_case()
+        add(*details)
+
+    result.addError, result.addFailure = functools.partial(report, result.addError), functools.partial(report, result.addFailure)
 
 
 def run_in_own_network(item):
@@ -130,6 +137,7 @@ def run_in_own_network(item):
         if not enter_own_network():
             return sender.send(("skip", "this user cannot create a network namespace"))
         result, in_threads = unittest.TestResult(), []
+        keep_clusters_on_failure(result)
         threading.excepthook = lambda raised: in_threads.extend(traceback.format_exception(raised.exc_value))
         unittest.TestSuite([item.cls(item.name)]).run(result)
         if in_threads or not result.wasSuccessful():

@@ -322,6 +322,7 @@ class Cluster:
         self.user = None  # if a test sets it, `password` is that of this user
         self.known_shard_id = None
         self.crashes = set()  # of processes that have since been stopped or replaced
+        self.case_failed = False
         self.probe = ("GET", "leader-probe")  # a read that a leader answers once it serves
         if home is None:
             root = os.environ.get("RAFTKV_TEST_DIR", os.path.join(BUILD_DIR, "integration"))
@@ -382,7 +383,7 @@ class Cluster:
     def __exit__(self, kind, *_):
         ended = [node for node in self.nodes if not node.alive() and not node.expected_to_end]
         reported = [node for node in self.nodes if node.sanitizer_report()]
-        self.close(keep=kind not in (None, KeyboardInterrupt) or bool(ended or self.crashes or reported))
+        self.close(keep=kind not in (None, KeyboardInterrupt) or bool(self.case_failed or ended or self.crashes or reported))
         if kind is None:
             if ended:
                 raise AssertionError(f"{ended} ended by themselves, exit code {ended[0].process.returncode}")
@@ -424,6 +425,12 @@ class Cluster:
             if node.process is not None:
                 node.process.wait(timeout=20)
                 node.record_crash(node.expected_to_end)
+
+    @staticmethod
+    def note_failed_case():
+        """Makes all running clusters keep their data and logs."""
+        for cluster in Cluster._live:
+            cluster.case_failed = True
 
     def close(self, keep=False):
         Cluster._live.discard(self)
@@ -588,16 +595,12 @@ class ClusterTestCase(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.any_failed = False  # set by tests/conftest.py
         cls.cluster = Cluster(cls.NODES, cls.FLAGS, password=cls.PASSWORD, single=cls.SINGLE, sentinel=cls.SENTINEL, tls=cls.TLS)
         cls.cluster.__enter__()
 
     @classmethod
     def tearDownClass(cls):
-        if cls.any_failed:
-            cls.cluster.close(keep=True)
-        else:
-            cls.cluster.__exit__(None)
+        cls.cluster.__exit__(None)
 
     def setUp(self):
         self.cluster.wait_all()

@@ -1,5 +1,6 @@
 """scripts/test.sh selects the right cases, and its summary is true."""
 
+import os
 import re
 import signal
 import subprocess
@@ -7,6 +8,7 @@ import sys
 import tempfile
 import unittest
 from pathlib import Path
+from unittest import mock
 
 from scripts.dev.run_tests import Run, parse_arguments
 from scripts.dev.select_tests import TESTS, Selection
@@ -49,6 +51,21 @@ class Sample(unittest.TestCase):
     def test_exits(self): os._exit(0)
     def test_passes(self): pass
 """
+CLUSTERS = """
+import pathlib, unittest
+from tests.harness import cluster
+cluster.Cluster.start = cluster.Cluster.wait_all = lambda self: self.nodes.clear()  # so that no server is needed
+class Own(unittest.TestCase):
+    def setUp(self): pathlib.Path(self.enterContext(cluster.Cluster(1)).home, self._testMethodName).touch()
+    def test_fails(self): self.fail()
+    def test_passes(self): pass
+    def test_raises(self): raise TimeoutError
+class Shared(cluster.ClusterTestCase):
+    NODES = 1
+    def test_shares(self):
+        pathlib.Path(self.cluster.home, "test_shares").touch()
+        self.fail()
+"""
 
 
 class Summaries(unittest.TestCase):
@@ -88,6 +105,11 @@ class Summaries(unittest.TestCase):
         run = self.run_of(EXITS + "class Other(unittest.TestCase):\n    def test_passes(self): pass")
         run.run_tier("ci")
         self.assertRegex(str(run.summary), r"(?s)crashed while running \S*test_exits.* 1 failed")
+
+    def test_only_a_failed_case_keeps_its_cluster(self):
+        self.enterContext(mock.patch.dict(os.environ, RAFTKV_TEST_DIR=str(self.folder / "clusters")))
+        self.run_of(CLUSTERS).pytest("ci")
+        self.assertCountEqual([path.name for path in self.folder.glob("clusters/*/test_*")], ["test_fails", "test_raises", "test_shares"])
 
     def test_a_case_that_inherits_its_tier_is_not_lost(self):
         (self.folder / "base_case.py").write_text("import pytest\nclass Base:\n    @pytest.mark.timing\n    def test_it(self): pass")
