@@ -120,4 +120,4 @@ class SlowSnapshot(OneNode):
         with self.node.connect(60) as connection:
             lengths = connection.pipeline([("APPEND", f"big:{at}", "y") for at in range(count)])
         self.assertEqual(lengths, [size + 1] * count)
-        self.assertGreater(int(self.node.info("memory")["mem_retained_values"]), (count - 1) * size)
+        self.assertGreaterEqual(int(self.node.info("memory")["mem_retained_values"]), count * size)
