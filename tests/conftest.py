@@ -95,8 +95,6 @@ def pytest_collection_modifyitems(config, items):
 def pytest_runtest_setup(item):
     if mistake := mistake_in(item):
         item.runtest = functools.partial(pytest.fail, mistake, pytrace=False)
-    else:
-        keep_clusters_on_failure(item)  # pytest passes the item to unittest as the result object
     tolerance.longer_waits = not item.get_closest_marker("timing")
     tolerance.long_timeouts = tier(item) in ("quick", "ci") and not item.get_closest_marker("production_timeouts")
     # On a busy machine, any start may be slow enough for LOADING. Clients wait instead, unless the case removes this.
@@ -119,14 +117,25 @@ def newer_servers():
     newer_server("redis")
 
 
-def keep_clusters_on_failure(result):
-    """unittest tells only its result object about a failure. Cleanups and tearDownClass() cannot see it."""
+@contextlib.contextmanager
+def keeping_failed_clusters(result):
+    """A failure reaches only unittest's result object, or threading.excepthook. Cleanups and tearDownClass() cannot see it."""
 
-    def report(add, *details):
+    def report(original, *details):
         Cluster.note_failed_case()
-        add(*details)
+        original(*details)
 
-    result.addError, result.addFailure = functools.partial(report, result.addError), functools.partial(report, result.addFailure)
+    with contextlib.ExitStack() as patches:
+        for owner, name in ((result, "addError"), (result, "addFailure"), (threading, "excepthook")):
+            patches.enter_context(mock.patch.object(owner, name, functools.partial(report, getattr(owner, name))))
+        yield
+
+
+@pytest.hookimpl(hookwrapper=True, trylast=True)
+def pytest_runtest_call(item):
+    # pytest passes the item to unittest as the result object.
+    with contextlib.nullcontext() if mistake_in(item) else keeping_failed_clusters(item):
+        yield
 
 
 def run_in_own_network(item):
@@ -137,9 +146,9 @@ def run_in_own_network(item):
         if not enter_own_network():
             return sender.send(("skip", "this user cannot create a network namespace"))
         result, in_threads = unittest.TestResult(), []
-        keep_clusters_on_failure(result)
         threading.excepthook = lambda raised: in_threads.extend(traceback.format_exception(raised.exc_value))
-        unittest.TestSuite([item.cls(item.name)]).run(result)
+        with keeping_failed_clusters(result):
+            unittest.TestSuite([item.cls(item.name)]).run(result)
         if in_threads or not result.wasSuccessful():
             return sender.send(("fail", "\n".join(in_threads + [text for _, text in result.errors + result.failures])))
         sender.send(("skip", result.skipped[0][1]) if result.skipped else ("pass", ""))

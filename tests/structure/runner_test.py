@@ -52,7 +52,7 @@ class Sample(unittest.TestCase):
     def test_passes(self): pass
 """
 CLUSTERS = """
-import pathlib, unittest
+import pathlib, threading, unittest
 from tests.harness import cluster
 cluster.Cluster.start = cluster.Cluster.wait_all = lambda self: self.nodes.clear()  # so that no server is needed
 class Own(unittest.TestCase):
@@ -60,6 +60,9 @@ class Own(unittest.TestCase):
     def test_fails(self): self.fail()
     def test_passes(self): pass
     def test_raises(self): raise TimeoutError
+    def test_thread(self):
+        (thread := threading.Thread(target=self.fail)).start()
+        thread.join()
 class Shared(cluster.ClusterTestCase):
     NODES = 1
     def test_shares(self):
@@ -109,7 +112,8 @@ class Summaries(unittest.TestCase):
     def test_only_a_failed_case_keeps_its_cluster(self):
         self.enterContext(mock.patch.dict(os.environ, RAFTKV_TEST_DIR=str(self.folder / "clusters")))
         self.run_of(CLUSTERS).pytest("ci")
-        self.assertCountEqual([path.name for path in self.folder.glob("clusters/*/test_*")], ["test_fails", "test_raises", "test_shares"])
+        kept = [path.name for path in self.folder.glob("clusters/*/test_*")]
+        self.assertCountEqual(kept, ["test_fails", "test_raises", "test_thread", "test_shares"])
 
     def test_a_case_that_inherits_its_tier_is_not_lost(self):
         (self.folder / "base_case.py").write_text("import pytest\nclass Base:\n    @pytest.mark.timing\n    def test_it(self): pass")
