@@ -3,9 +3,12 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <algorithm>
+#include <chrono>
 #include <cstdlib>
 #include <memory>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "storage/log/rocksdb/rocks_log_store.h"
@@ -48,12 +51,12 @@ auto append_entry(storage::LogStore& log, raft::Index index) {
   return log.write(batch);
 }
 
-// Treats errors as the server does. "Disabled" hides it from a run of all tests.
-TEST(LogStepsChild, DISABLED_Appends) {
+// Treats errors as the server does.
+void append_as_child(size_t spare_wal_files, std::chrono::milliseconds retry_delay) {
   const char* directory = std::getenv(kChildDirectory);
   if (directory == nullptr) GTEST_SKIP() << "not started as a child";
   count_steps_from_here();
-  auto log = open_small_log(directory, 1);
+  auto log = open_small_log(directory, spare_wal_files);
   if (!log || !(*log)->recover()) end_child(kGaveUp);
   int retries = 0;
   for (raft::Index index = kEntriesBefore + 1; index <= kLastEntry;) {
@@ -64,10 +67,27 @@ TEST(LogStepsChild, DISABLED_Appends) {
       end_child(kGaveUp);
     } else {
       ASSERT_LT(++retries, 3) << "the disk has room again: " << written.error();
+      std::this_thread::sleep_for(retry_delay);
     }
   }
   log->reset();
   end_child(retries == 0 ? kFinished : kFinishedAfterRetry);
+}
+
+// "Disabled" hides them from a run of all tests.
+TEST(LogStepsChild, DISABLED_Appends) {
+  append_as_child(1, {});
+}
+TEST(LogStepsChildWithoutSpares, DISABLED_Appends) {
+  append_as_child(0, std::chrono::milliseconds(500));  // lets a background flush finish
+}
+
+void write_first_entries(const Folder& folder) {
+  const auto log = open_small_log(folder.path(), 0);
+  ASSERT_TRUE(log && (*log)->recover());
+  for (raft::Index index = 1; index <= kEntriesBefore; ++index) {
+    ASSERT_TRUE(append_entry(**log, index));
+  }
 }
 
 void expect_acknowledged_entries(const std::string& directory, const Life& life,
@@ -92,13 +112,7 @@ using LogFailures = testing::TestWithParam<Fault>;
 
 TEST_P(LogFailures, AtAnyStepLoseNothingThatWasAcknowledged) {
   const Folder original;
-  {
-    const auto log = open_small_log(original.path(), 0);
-    ASSERT_TRUE(log && (*log)->recover());
-    for (raft::Index index = 1; index <= kEntriesBefore; ++index) {
-      ASSERT_TRUE(append_entry(**log, index));
-    }
-  }
+  ASSERT_NO_FATAL_FAILURE(write_first_entries(original));
   const auto steps =
       at_every_step(GetParam(), "LogStepsChild.*", original, expect_acknowledged_entries);
   for (const char* step : {"pwrite64 /log/.worn", "fdatasync /log/.log", "write /log/.sst",
@@ -108,6 +122,23 @@ TEST_P(LogFailures, AtAnyStepLoseNothingThatWasAcknowledged) {
 }
 
 INSTANTIATE_TEST_SUITE_P(Steps, LogFailures, failures(), failure_name);
+
+// The test above gets here only if the next spare happens to be late.
+TEST(WalCreation, AFailureLosesNothingAndAFullDiskIsRetried) {
+  const Folder original;
+  ASSERT_NO_FATAL_FAILURE(write_first_entries(original));
+  const auto live = [&](const std::optional<StepAt>& at) {
+    return live_once("LogStepsChildWithoutSpares.*", original, at, expect_acknowledged_entries);
+  };
+  const std::string step = "openat /log/.log";
+  const long files = std::ranges::count(live(std::nullopt).steps, step);
+  ASSERT_GT(files, 2);  // the start opens the old file and a new one
+  for (long file = 1; file <= files; ++file) {
+    live(StepAt{step, file, Fault::kIoError});
+    const Life life = live(StepAt{step, file, Fault::kNoSpace});
+    EXPECT_TRUE(file <= 2 || life.exit_code == kFinishedAfterRetry) << "file " << file;
+  }
+}
 
 }  // namespace
 }  // namespace raftkv::test

@@ -27,6 +27,7 @@
 #include "storage/log/record.h"
 #include "storage/log/rocksdb/appended_files.h"
 #include "storage/log/rocksdb/damaged_database.h"
+#include "storage/log/rocksdb/deferred_wal_error.h"
 #include "storage/log/rocksdb/disk_space_guard.h"
 #include "storage/log/rocksdb/flush_rate.h"
 #include "storage/log/rocksdb/format_check.h"
@@ -287,7 +288,7 @@ Result<> RocksLogStore::Impl::make_env() {
   if (!made.ok()) return status_error(made);
   wal_preallocator_->start();
   appended_files_ = std::make_shared<AppendedFiles>(wal_preallocator_);
-  env_ = rocksdb::NewCompositeEnv(appended_files_);
+  env_ = rocksdb::NewCompositeEnv(std::make_shared<DeferredWalError>(appended_files_));
   return {};
 }
 
