@@ -4,13 +4,12 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
-#include <chrono>
 #include <cstdlib>
 #include <memory>
 #include <string>
-#include <thread>
 #include <vector>
 
+#include "storage/log/rocksdb/deferred_wal_error.h"
 #include "storage/log/rocksdb/rocks_log_store.h"
 #include "tests/crash_points/every_step.h"
 
@@ -52,7 +51,7 @@ auto append_entry(storage::LogStore& log, raft::Index index) {
 }
 
 // Treats errors as the server does.
-void append_as_child(size_t spare_wal_files, std::chrono::milliseconds retry_delay) {
+void append_as_child(size_t spare_wal_files) {
   const char* directory = std::getenv(kChildDirectory);
   if (directory == nullptr) GTEST_SKIP() << "not started as a child";
   count_steps_from_here();
@@ -67,19 +66,20 @@ void append_as_child(size_t spare_wal_files, std::chrono::milliseconds retry_del
       end_child(kGaveUp);
     } else {
       ASSERT_LT(++retries, 3) << "the disk has room again: " << written.error();
-      std::this_thread::sleep_for(retry_delay);
     }
   }
   log->reset();
   end_child(retries == 0 ? kFinished : kFinishedAfterRetry);
 }
 
-// "Disabled" hides them from a run of all tests.
+// Disabled because only LogFailures runs it, as a child process.
 TEST(LogStepsChild, DISABLED_Appends) {
-  append_as_child(1, {});
+  append_as_child(1);
 }
+
+// Disabled because only WalCreation runs it, as a child process.
 TEST(LogStepsChildWithoutSpares, DISABLED_Appends) {
-  append_as_child(0, std::chrono::milliseconds(500));  // lets a background flush finish
+  append_as_child(0);
 }
 
 void write_first_entries(const Folder& folder) {
@@ -138,6 +138,27 @@ TEST(WalCreation, AFailureLosesNothingAndAFullDiskIsRetried) {
     const Life life = live(StepAt{step, file, Fault::kNoSpace});
     EXPECT_TRUE(file <= 2 || life.exit_code == kFinishedAfterRetry) << "file " << file;
   }
+}
+
+// A flush would delete the last WAL file that exists. The child above reopens too soon for that.
+TEST(WalCreation, AFailurePreventsFlushesUntilTheDatabaseIsReopened) {
+  const Folder folder;
+  storage::DeferredWalError files(rocksdb::FileSystem::Default());
+  std::unique_ptr<rocksdb::FSWritableFile> file;
+  const auto create = [&](const char* name) {
+    return files.NewWritableFile(folder.path() + name, {}, &file, nullptr).ok();
+  };
+  ASSERT_TRUE(create("/1.log"));
+  ASSERT_TRUE(create("/absent/2.log"));
+  EXPECT_FALSE(file->Append("entry", {}, nullptr).ok());
+  EXPECT_FALSE(create("/3.sst"));
+  EXPECT_FALSE(create("/MANIFEST-4"));
+
+  rocksdb::FileLock* lock = nullptr;
+  ASSERT_TRUE(files.LockFile(folder.path() + "/LOCK", {}, &lock, nullptr).ok());
+  EXPECT_FALSE(create("/absent/5.log")) << "an error during the open must not be deferred";
+  EXPECT_TRUE(create("/6.sst"));
+  EXPECT_TRUE(files.UnlockFile(lock, {}, nullptr).ok());
 }
 
 }  // namespace
