@@ -78,7 +78,7 @@ TEST(LogStepsChild, DISABLED_Appends) {
 }
 
 // Disabled because only WalCreation runs it, as a child process.
-TEST(LogStepsChildWithoutSpares, DISABLED_Appends) {
+TEST(LogStepsWithoutSparesChild, DISABLED_Appends) {
   append_as_child(0);
 }
 
@@ -128,7 +128,7 @@ TEST(WalCreation, AFailureLosesNothingAndAFullDiskIsRetried) {
   const Folder original;
   ASSERT_NO_FATAL_FAILURE(write_first_entries(original));
   const auto live = [&](const std::optional<StepAt>& at) {
-    return live_once("LogStepsChildWithoutSpares.*", original, at, expect_acknowledged_entries);
+    return live_once("LogStepsWithoutSparesChild.*", original, at, expect_acknowledged_entries);
   };
   const std::string step = "openat /log/.log";
   const long files = std::ranges::count(live(std::nullopt).steps, step);
