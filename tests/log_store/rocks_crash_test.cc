@@ -1,17 +1,23 @@
 // The process dies, or the disk fails, while RocksDB's store writes.
 #include <fcntl.h>
+#include <glog/logging.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <pthread.h>
 #include <rocksdb/env.h>
 #include <rocksdb/file_system.h>
 #include <spawn.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <array>
 #include <atomic>
 #include <chrono>
 #include <cstdlib>
+#include <latch>
 #include <random>
+#include <semaphore>
+#include <string_view>
 #include <thread>
 
 #include "storage/log/log_writer.h"
@@ -444,6 +450,102 @@ TEST_F(FailingDisk, ReopeningAfterAFailureFindsAllDurableWrites) {
   const auto recovered = (*opened)->recover();
   ASSERT_TRUE(recovered) << recovered.error();
   EXPECT_EQ(recovered->last_index, 1);
+}
+
+// Blocks RocksDB's flushes until it stalls a write, and then fails a compaction with `error`.
+class StallingFileSystem : public rocksdb::FileSystemWrapper {
+ public:
+  explicit StallingFileSystem(rocksdb::IOStatus error)
+      : FileSystemWrapper(rocksdb::FileSystem::Default()), error_(std::move(error)) {}
+  const char* Name() const override { return "raftkv.StallingFileSystem"; }
+
+  rocksdb::IOStatus NewWritableFile(const std::string& name, const rocksdb::FileOptions& options,
+                                    std::unique_ptr<rocksdb::FSWritableFile>* result,
+                                    rocksdb::IODebugContext* debug) override {
+    std::array<char, 16> thread = {};
+    pthread_getname_np(pthread_self(), thread.data(), thread.size());
+    if (name.ends_with(".log")) {
+      if (++wal_files_ == kWalFilesAtStall) stalled_.count_down();
+    } else if (thread.data() == std::string_view("rocksdb:high")) {
+      may_flush.wait();
+    } else if (thread.data() == std::string_view("rocksdb:low") && !has_failed_.exchange(true)) {
+      compaction_started.release();
+      stalled_.wait();
+      return error_;
+    }
+    return FileSystemWrapper::NewWritableFile(name, options, result, debug);
+  }
+
+  std::binary_semaphore compaction_started{0};
+  std::latch may_flush{1};
+
+ private:
+  // Each memtable has its own file. The write that finds three full memtables stalls.
+  static constexpr int kWalFilesAtStall = 4;
+
+  const rocksdb::IOStatus error_;
+  std::atomic<int> wal_files_ = 0;
+  std::atomic<bool> has_failed_ = false;
+  std::latch stalled_{1};
+};
+
+class StalledWrite : public testing::Test {
+ protected:
+  // Appends entries until a write fails, and returns its error.
+  Error stall_and_fail_compaction(const rocksdb::IOStatus& error) {
+    // Each restart adds a table file to level 0, and the fourth file starts a compaction.
+    for (int restart = 0; restart < 4; ++restart) {
+      open(nullptr);
+      EXPECT_TRUE(append());
+    }
+    const auto files = std::make_shared<StallingFileSystem>(error);
+    env_ = rocksdb::NewCompositeEnv(files);
+    open(env_.get());
+    CHECK(files->compaction_started.try_acquire_for(std::chrono::minutes(1)));
+    Result<> written;
+    while (written) written = append();
+    files->may_flush.count_down();
+    return written.error();
+  }
+
+  void open(rocksdb::Env* env) {
+    store_.reset();
+    auto opened = RocksLogStore::open(
+        dir_ / "log", {.memtable_bytes = kMemtableBytes, .spare_wal_files = 0, .env = env});
+    CHECK(opened) << opened.error();
+    store_ = *std::move(opened);
+    EXPECT_TRUE(store_->recover());
+  }
+
+  Result<> append() {
+    Write write;
+    write.hard_state(1, 1).append(acknowledged_ + 1, 1, std::string(kMemtableBytes, 'x'));
+    const raft::DiskWrite* group[] = {&write.get()};
+    RAFTKV_TRY(store_->write(group));
+    ++acknowledged_;
+    return {};
+  }
+
+  TempDir dir_;
+  std::unique_ptr<rocksdb::Env> env_;
+  std::unique_ptr<RocksLogStore> store_;
+  raft::Index acknowledged_ = 0;
+};
+
+TEST_F(StalledWrite, CanBeRetriedIfACompactionFilledTheDisk) {
+  const Error error = stall_and_fail_compaction(rocksdb::IOStatus::NoSpace("the disk is full"));
+  ASSERT_EQ(error.code, ErrorCode::kDiskFull) << error.text;
+  const auto retried = append();
+  ASSERT_TRUE(retried) << retried.error();
+  open(nullptr);
+  EXPECT_EQ(store_->stats().last_index, acknowledged_);
+  EXPECT_EQ(read(*store_, 1, acknowledged_).size(), acknowledged_);
+}
+
+TEST_F(StalledWrite, IsFatalIfACompactionFailedForAnotherReason) {
+  const Error error = stall_and_fail_compaction(rocksdb::IOStatus::IOError("the disk is broken"));
+  EXPECT_EQ(error.code, ErrorCode::kIo) << error.text;
+  EXPECT_FALSE(append());
 }
 
 }  // namespace

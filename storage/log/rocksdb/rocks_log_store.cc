@@ -672,10 +672,13 @@ Result<> RocksLogStore::Impl::commit(PendingWriteBatch& draft) {
   if (!status.ok()) {
     std::string text =
         fmt::format("could not write to the log in {}: {}", path_, status.ToString());
+    // If a compaction fails while this write is stalled, the status does not have the error's code.
+    const bool no_space =
+        status.IsNoSpace() || (status.IsIncomplete() && listener_->background_full());
     // ENOSPC can be retried only if no sync has failed: after a failed sync, what is on the disk is
     // unknown. If files are missing, nothing is retried, but an exit would lose the data in memory.
     check_files();
-    if (files_lost() || (status.IsNoSpace() && !wal_preallocator_->sync_failed())) {
+    if (files_lost() || (no_space && !wal_preallocator_->sync_failed())) {
       hit_disk_full_ = true;
       return make_error(ErrorCode::kDiskFull, std::move(text));
     }
