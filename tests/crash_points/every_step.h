@@ -125,6 +125,7 @@ inline auto failures() {
 }
 inline std::string failure_name(const testing::TestParamInfo<Fault>& info) {
   if (info.param == Fault::kShortWrite) return "ShortWrite";
+  if (info.param == Fault::kNoQuota) return "NoQuota";
   return info.param == Fault::kIoError ? "IoError" : "NoSpace";
 }
 

@@ -50,12 +50,15 @@ auto append_entry(storage::LogStore& log, raft::Index index) {
   return log.write(batch);
 }
 
-// Treats errors as the server does.
+// Retries after kDiskFull, and gives up after any other error.
 void append_as_child(size_t spare_wal_files) {
   const char* directory = std::getenv(kChildDirectory);
   if (directory == nullptr) GTEST_SKIP() << "not started as a child";
   count_steps_from_here();
   auto log = open_small_log(directory, spare_wal_files);
+  if (!log && log.error().code == ErrorCode::kDiskFull) {
+    log = open_small_log(directory, spare_wal_files);
+  }
   if (!log || !(*log)->recover()) end_child(kGaveUp);
   int retries = 0;
   for (raft::Index index = kEntriesBefore + 1; index <= kLastEntry;) {
@@ -113,8 +116,14 @@ using LogFailures = testing::TestWithParam<Fault>;
 TEST_P(LogFailures, AtAnyStepLoseNothingThatWasAcknowledged) {
   const Folder original;
   ASSERT_NO_FATAL_FAILURE(write_first_entries(original));
-  const auto steps =
-      at_every_step(GetParam(), "LogStepsChild.*", original, expect_acknowledged_entries);
+  const auto check = [](const std::string& directory, const Life& life,
+                        const std::optional<StepAt>& at) {
+    expect_acknowledged_entries(directory, life, at);
+    if (at && at->fault != Fault::kIoError && at->name != "fdatasync /log/.log") {
+      EXPECT_NE(life.exit_code, kGaveUp) << "a full disk is fatal only if a WAL sync reports it";
+    }
+  };
+  const auto steps = at_every_step(GetParam(), "LogStepsChild.*", original, check);
   for (const char* step : {"pwrite64 /log/.worn", "fdatasync /log/.log", "write /log/.sst",
                            "write /log/MANIFEST-", "fsync /log"}) {
     EXPECT_THAT(steps, testing::Contains(step));
@@ -122,6 +131,7 @@ TEST_P(LogFailures, AtAnyStepLoseNothingThatWasAcknowledged) {
 }
 
 INSTANTIATE_TEST_SUITE_P(Steps, LogFailures, failures(), failure_name);
+INSTANTIATE_TEST_SUITE_P(Quota, LogFailures, testing::Values(Fault::kNoQuota), failure_name);
 
 // The test above gets here only if the next spare happens to be late.
 TEST(WalCreation, AFailureLosesNothingAndAFullDiskIsRetried) {

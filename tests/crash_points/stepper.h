@@ -119,6 +119,7 @@ enum class Fault : uint8_t {
   kKill,
   kIoError,     // EIO
   kNoSpace,     // ENOSPC
+  kNoQuota,     // EDQUOT
   kShortWrite,  // only for write and pwrite64: half of the bytes are written
 };
 
@@ -276,7 +277,8 @@ class Stepper {
     if (fault == Fault::kShortWrite) {
       size = (size + 1) / 2;
     } else {
-      result = -static_cast<uint64_t>(fault == Fault::kIoError ? EIO : ENOSPC);
+      const int disk_full = fault == Fault::kNoQuota ? EDQUOT : ENOSPC;
+      result = -static_cast<uint64_t>(fault == Fault::kIoError ? EIO : disk_full);
       if (!skip()) return false;
     }
     return ::ptrace(PTRACE_SETREGSET, thread, NT_PRSTATUS, &all) == 0;

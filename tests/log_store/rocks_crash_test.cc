@@ -14,7 +14,6 @@
 #include <atomic>
 #include <chrono>
 #include <cstdlib>
-#include <latch>
 #include <random>
 #include <semaphore>
 #include <string_view>
@@ -465,28 +464,38 @@ class StallingFileSystem : public rocksdb::FileSystemWrapper {
     std::array<char, 16> thread = {};
     pthread_getname_np(pthread_self(), thread.data(), thread.size());
     if (name.ends_with(".log")) {
-      if (++wal_files_ == kWalFilesAtStall) stalled_.count_down();
+      if (++wal_files_ == kWalFilesAtStall) set(may_fail_);
     } else if (thread.data() == std::string_view("rocksdb:high")) {
-      may_flush.wait();
+      may_flush_.wait(false);
     } else if (thread.data() == std::string_view("rocksdb:low") && !has_failed_.exchange(true)) {
       compaction_started.release();
-      stalled_.wait();
+      may_fail_.wait(false);
       return error_;
     }
     return FileSystemWrapper::NewWritableFile(name, options, result, debug);
   }
 
+  void unblock() {
+    set(may_fail_);
+    set(may_flush_);
+  }
+
   std::binary_semaphore compaction_started{0};
-  std::latch may_flush{1};
 
  private:
   // Each memtable has its own file. The write that finds three full memtables stalls.
   static constexpr int kWalFilesAtStall = 4;
 
+  static void set(std::atomic<bool>& flag) {
+    flag = true;
+    flag.notify_all();
+  }
+
   const rocksdb::IOStatus error_;
   std::atomic<int> wal_files_ = 0;
   std::atomic<bool> has_failed_ = false;
-  std::latch stalled_{1};
+  std::atomic<bool> may_fail_ = false;
+  std::atomic<bool> may_flush_ = false;
 };
 
 class StalledWrite : public testing::Test {
@@ -504,7 +513,7 @@ class StalledWrite : public testing::Test {
     CHECK(files->compaction_started.try_acquire_for(std::chrono::minutes(1)));
     Result<> written;
     while (written) written = append();
-    files->may_flush.count_down();
+    files->unblock();
     return written.error();
   }
 
@@ -535,6 +544,7 @@ class StalledWrite : public testing::Test {
 TEST_F(StalledWrite, CanBeRetriedIfACompactionFilledTheDisk) {
   const Error error = stall_and_fail_compaction(rocksdb::IOStatus::NoSpace("the disk is full"));
   ASSERT_EQ(error.code, ErrorCode::kDiskFull) << error.text;
+  EXPECT_THAT(error.text, HasSubstr("Result incomplete"));
   const auto retried = append();
   ASSERT_TRUE(retried) << retried.error();
   open(nullptr);

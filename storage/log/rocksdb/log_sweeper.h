@@ -18,6 +18,8 @@
 #include <mutex>
 #include <thread>
 
+#include "storage/log/rocksdb/rocks_database.h"
+
 namespace raftkv::storage {
 
 class LogSweeper {
@@ -62,7 +64,7 @@ class LogListener : public rocksdb::EventListener {
   }
   void OnBackgroundError(rocksdb::BackgroundErrorReason /*reason*/,
                          rocksdb::Status* error) override {
-    if (error->IsNoSpace()) background_full_ = true;
+    if (is_disk_full(*error)) background_full_ = true;
   }
   // RocksDB resumes by itself after ENOSPC, whatever max_bgerror_resume_count says. In release
   // 7.8 a later flush may then wait for the failed one forever. The store reopens it instead.

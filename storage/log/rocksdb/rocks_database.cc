@@ -3,6 +3,8 @@
 #include <fmt/format.h>
 #include <rocksdb/write_batch.h>
 
+#include <cerrno>
+#include <system_error>
 #include <utility>
 
 #include "storage/log/rocksdb/rocks_options.h"
@@ -10,11 +12,21 @@
 
 namespace raftkv::storage {
 
+// The status code is not enough. RocksDB has none for EDQUOT, and keeps only the message of an
+// error that ends a write stall or prevents writing the OPTIONS file.
+bool is_disk_full(const rocksdb::Status& status) {
+  if (status.IsNoSpace()) return true;
+  if (!status.IsIOError() && !status.IsIncomplete()) return false;
+  const std::string message = status.ToString();
+  return message.contains(std::generic_category().message(ENOSPC)) ||
+         message.contains(std::generic_category().message(EDQUOT));
+}
+
 ErrorCode code_of_status(const rocksdb::Status& status) {
   if (status.IsCorruption() || status.IsPathNotFound() || status.IsNotFound()) {
     return ErrorCode::kCorruption;
   }
-  return status.IsNoSpace() ? ErrorCode::kDiskFull : ErrorCode::kIo;
+  return is_disk_full(status) ? ErrorCode::kDiskFull : ErrorCode::kIo;
 }
 
 std::unexpected<Error> status_error(const rocksdb::Status& status) {

@@ -17,6 +17,8 @@
 
 namespace raftkv::storage {
 
+// True if the cause of `status` is a full disk or an exceeded quota.
+bool is_disk_full(const rocksdb::Status& status);
 // Maps a failed RocksDB status to kCorruption (damaged or missing data), kDiskFull, or else kIo.
 ErrorCode code_of_status(const rocksdb::Status& status);
 // Makes an Error from code_of_status() and RocksDB's message.

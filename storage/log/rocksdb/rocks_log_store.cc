@@ -358,7 +358,7 @@ Result<> RocksLogStore::Impl::reopen() {
     hit_disk_full_ = false;
     return {};
   }
-  if (!status.IsNoSpace() || wal_preallocator_->sync_failed()) return fail(status.ToString());
+  if (!is_disk_full(status) || wal_preallocator_->sync_failed()) return fail(status.ToString());
   // The disk is still full: opens read-only, so that durable entries can be read meanwhile.
   const rocksdb::Status readable = open_database(RocksDatabase::Mode::kReadOnly);
   if (!readable.ok()) return fail(readable.ToString());
@@ -377,7 +377,7 @@ void RocksLogStore::Impl::sweep() {
   const EntryKey first_kept = entry_key(first_index);
   const rocksdb::Slice end = slice(first_kept);
   const rocksdb::RangePtr dropped(nullptr, &end);
-  // If this fails, RocksDB's next write reports it.
+  // If this fails, the next sweep tries again.
   rocksdb::DeleteFilesInRanges(&database_->db(), database_->log(), &dropped, 1,
                                /*include_end=*/false)
       .PermitUncheckedError();
@@ -672,13 +672,10 @@ Result<> RocksLogStore::Impl::commit(PendingWriteBatch& draft) {
   if (!status.ok()) {
     std::string text =
         fmt::format("could not write to the log in {}: {}", path_, status.ToString());
-    // If a compaction fails while this write is stalled, the status does not have the error's code.
-    const bool no_space =
-        status.IsNoSpace() || (status.IsIncomplete() && listener_->background_full());
     // ENOSPC can be retried only if no sync has failed: after a failed sync, what is on the disk is
     // unknown. If files are missing, nothing is retried, but an exit would lose the data in memory.
     check_files();
-    if (files_lost() || (no_space && !wal_preallocator_->sync_failed())) {
+    if (files_lost() || (is_disk_full(status) && !wal_preallocator_->sync_failed())) {
       hit_disk_full_ = true;
       return make_error(ErrorCode::kDiskFull, std::move(text));
     }
