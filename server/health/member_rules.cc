@@ -303,13 +303,19 @@ Finding unwritable_disk_finding(uint64_t id, const NodeReport& report, bool lead
             "'raftkv-cli export --out dump.rdb'. Then see *When files were deleted* in "
             "docs/operating/recovery.md."};
   }
-  return {
-      leads ? Severity::kError : Severity::kWarning, Rule::kDiskFull, id,
-      fmt::format("The disk on {} is full or nearly full{}.{}", node_name(id),
-                  leads ? ": writes are refused" : "", disk_contents_text(report)),
-      fmt::format("The node resumes automatically once {} of disk space is free (currently {}). {}",
-                  human_bytes(report.needed_bytes), human_bytes(report.free_bytes),
-                  advice_on_freeing_space(report))};
+  const std::string remedy =
+      report.free_bytes > report.needed_bytes
+          ? fmt::format(
+                "The file system has {} free, so check for a disk quota and for free "
+                "inodes (df -i). The node resumes automatically once it can write.",
+                human_bytes(report.free_bytes))
+          : fmt::format(
+                "The node resumes automatically once {} of disk space is free (currently {}).",
+                human_bytes(report.needed_bytes), human_bytes(report.free_bytes));
+  return {leads ? Severity::kError : Severity::kWarning, Rule::kDiskFull, id,
+          fmt::format("The disk on {} is full or nearly full{}.{}", node_name(id),
+                      leads ? ": writes are refused" : "", disk_contents_text(report)),
+          remedy + " " + advice_on_freeing_space(report)};
 }
 
 std::set<uint64_t> loaded_members(const ClusterStatus& cluster) {

@@ -181,13 +181,21 @@ void NodePersistence::report_lost_files() {
 
 void NodePersistence::report_disk_space(bool full) {
   if (std::exchange(disk_full_reported_, full) == full) return;
+  if (!full) {
+    return events_.report(
+        Severity::kGood, "disk",
+        fmt::format("the disk containing {} has free space again", config_.data_dir));
+  }
+  const bool looks_free = process_.disk_free_bytes > process_.disk_needed_bytes;
   events_.report(
-      full ? Severity::kError : Severity::kGood, "disk",
-      full ? fmt::format("the disk containing {} is full or nearly full; writes are refused until "
-                         "{} is free (currently {})",
-                         config_.data_dir, human_bytes(process_.disk_needed_bytes),
-                         human_bytes(process_.disk_free_bytes))
-           : fmt::format("the disk containing {} has free space again", config_.data_dir));
+      Severity::kError, "disk",
+      fmt::format("the disk containing {} is full or nearly full; writes are refused until "
+                  "{} is free (currently {}){}",
+                  config_.data_dir, human_bytes(process_.disk_needed_bytes),
+                  human_bytes(process_.disk_free_bytes),
+                  looks_free
+                      ? " and available to the node; check for a disk quota and for free inodes"
+                      : ""));
 }
 
 // How the paths of old data begin, which the node has set aside and never deletes.

@@ -22,7 +22,11 @@ namespace {
 using Clock = std::chrono::steady_clock;
 
 constexpr uint64_t kFirstBucketUs = 100;
-constexpr std::chrono::milliseconds kRetryFullDiskEvery{50};
+// Retrying on a full disk is usually cheap. Under a quota, however, each attempt reopens the store,
+// so the pause grows with the duration of the attempt.
+constexpr int kRetryPauseFactor = 10;
+constexpr Clock::duration kRetryPauseMin = std::chrono::milliseconds(50);
+constexpr Clock::duration kRetryPauseMax = std::chrono::seconds(5);
 
 size_t bytes_of(const raft::DiskWrite& persist) {
   size_t bytes = 0;
@@ -138,8 +142,9 @@ class LogWriter::Impl {
     auto written = store_.write(pointers_);
     while (!written) {
       exit_unless_disk_full(written.error());
+      const Clock::duration attempt = Clock::now() - start;
       compact_ahead();
-      if (!wait_for_room()) return false;
+      if (!wait_for_room(attempt)) return false;
       start = Clock::now();
       written = store_.write(pointers_);
     }
@@ -177,10 +182,11 @@ class LogWriter::Impl {
   }
 
   // False if the writer is shutting down.
-  bool wait_for_room() {
+  bool wait_for_room(Clock::duration attempt) {
+    const auto pause = std::clamp(kRetryPauseFactor * attempt, kRetryPauseMin, kRetryPauseMax);
     if (!waits_for_room_.exchange(true)) on_durable_();  // wakes the owner to see disk_full()
     std::unique_lock lock(mutex_);
-    return !wake_.wait_for(lock, kRetryFullDiskEvery, [this] { return stopping_; });
+    return !wake_.wait_for(lock, pause, [this] { return stopping_; });
   }
 
   void count(size_t persists, uint64_t payload_bytes, uint64_t sync_us) {

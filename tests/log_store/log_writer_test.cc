@@ -247,6 +247,19 @@ TEST_F(Writer, AFullDiskKeepsTheQueueWaitingAndThenAllIsWrittenOnceInOrder) {
   EXPECT_THAT(store_.groups(), ElementsAre(ElementsAre(1), ElementsAre(2)));
 }
 
+TEST_F(Writer, BacksOffAfterASlowAttemptOnAFullDisk) {
+  constexpr std::chrono::milliseconds kAttempt{20};
+  store_.set_full(true);
+  auto writer = make();
+  writer->submit(numbered(1));
+  store_.await_write(1);
+  std::this_thread::sleep_for(kAttempt);  // the write is blocked meanwhile
+  const auto failed_at = std::chrono::steady_clock::now();
+  store_.open();
+  store_.await_write(2);
+  EXPECT_GE(std::chrono::steady_clock::now() - failed_at, 10 * kAttempt);
+}
+
 TEST_F(Writer, ACompactionOvertakesAWriteThatWaitsForSpace) {
   store_.set_full(true);
   store_.open();

@@ -10,10 +10,13 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <atomic>
 #include <chrono>
+#include <climits>
 #include <cstdlib>
+#include <filesystem>
 #include <random>
 #include <semaphore>
 #include <string_view>
@@ -232,6 +235,8 @@ struct Faults {
   std::atomic<bool> append_fails = false;
   std::atomic<uint64_t> append_part = 0;  // how many bytes of a failing append reach the file
   std::atomic<uint64_t> syncs = 0;
+  std::atomic<int> table_files_allowed = INT_MAX;
+  std::atomic<bool> rename_reports_failure = false;  // although it has succeeded
 };
 
 class FaultyFile : public rocksdb::FSWritableFileOwnerWrapper {
@@ -272,7 +277,7 @@ class FaultyFile : public rocksdb::FSWritableFileOwnerWrapper {
   Faults& faults_;
 };
 
-// A file system on which write-ahead logs fail when the test wants that.
+// A file system that fails when the test wants that.
 class FaultyFileSystem : public rocksdb::FileSystemWrapper {
  public:
   explicit FaultyFileSystem(Faults& faults)
@@ -288,11 +293,21 @@ class FaultyFileSystem : public rocksdb::FileSystemWrapper {
   rocksdb::IOStatus NewWritableFile(const std::string& name, const rocksdb::FileOptions& options,
                                     std::unique_ptr<rocksdb::FSWritableFile>* result,
                                     rocksdb::IODebugContext* debug) override {
+    if (name.ends_with(".sst") && faults_.table_files_allowed-- <= 0) {
+      return rocksdb::IOStatus::NoSpace("no room for a table file");
+    }
     const auto status = FileSystemWrapper::NewWritableFile(name, options, result, debug);
     if (status.ok() && name.ends_with(".log")) {
       *result = std::make_unique<FaultyFile>(std::move(*result), faults_);
     }
     return status;
+  }
+
+  rocksdb::IOStatus RenameFile(const std::string& from, const std::string& to,
+                               const rocksdb::IOOptions& options,
+                               rocksdb::IODebugContext* debug) override {
+    const auto status = FileSystemWrapper::RenameFile(from, to, options, debug);
+    return faults_.rename_reports_failure ? rocksdb::IOStatus::NoSpace("no room to sync") : status;
   }
 
  private:
@@ -387,6 +402,33 @@ TEST_F(FailingDisk, RocksDbThatFilledTheDiskResumesOnceThereIsRoom) {
   EXPECT_EQ(contents(**opened, *recovered).entries,
             (std::vector{describe(entry(1, 1, "kept")), describe(entry(2, 2, "waits")),
                          describe(entry(3, 2, "too")), describe(entry(4, 2, "behind"))}));
+}
+
+TEST_F(FailingDisk, AFailedReopenDeletesItsTableFilesUnlessTheManifestListsThem) {
+  const auto table_files = [this] {
+    return std::ranges::count(std::filesystem::directory_iterator(dir_ / "log"), ".sst",
+                              [](const auto& file) { return file.path().extension(); });
+  };
+  write(*store_, Write().hard_state(1, 1).append(1, 1, "kept"));
+  const Write more = Write().append(2, 1, "waits");
+  faults_.append_fails = true;
+  ASSERT_FALSE(try_write(more));
+  faults_.append_fails = false;
+
+  faults_.table_files_allowed = 1;  // reopening writes one for each column family
+  ASSERT_FALSE(try_write(more));
+  EXPECT_EQ(table_files(), 0);
+
+  faults_.table_files_allowed = INT_MAX;
+  faults_.rename_reports_failure = true;
+  ASSERT_FALSE(try_write(more));
+  EXPECT_EQ(table_files(), 2);
+
+  faults_.rename_reports_failure = false;
+  const auto written = try_write(more);
+  ASSERT_TRUE(written) << written.error();
+  EXPECT_EQ(describe(read(*store_, 1, 2)),
+            (std::vector{describe(entry(1, 1, "kept")), describe(entry(2, 1, "waits"))}));
 }
 
 TEST_F(FailingDisk, OnlyACompactionMayUseTheWholeReserve) {

@@ -13,7 +13,7 @@
 namespace raftkv::storage {
 
 // The status code is not enough. RocksDB has none for EDQUOT, and keeps only the message of an
-// error that ends a write stall or prevents writing the OPTIONS file.
+// error that ends a write stall or, in release 9, prevents writing the OPTIONS file.
 bool is_disk_full(const rocksdb::Status& status) {
   if (status.IsNoSpace()) return true;
   if (!status.IsIOError() && !status.IsIncomplete()) return false;

@@ -161,6 +161,7 @@ class RocksLogStore::Impl {
   bool only_the_log_is_damaged() const;
   void close();
   Result<> reopen();
+  void delete_unused_tables(const std::vector<std::string>& older_files);
 
   // Recovery.
   Result<LogMetadata> recover_metadata() const;
@@ -331,8 +332,8 @@ void RocksLogStore::Impl::close() {
   database_.reset();
 }
 
-// Reopens RocksDB, which refuses all writes after ENOSPC. Whether the failed write reached the disk
-// does not matter: it will be repeated in full, with the same result.
+// Reopens RocksDB, which refuses all writes once the disk has filled up. Whether the failed write
+// reached the disk does not matter: it will be repeated in full, with the same result.
 Result<> RocksLogStore::Impl::reopen() {
   const auto fail = [this](const std::string& why) {
     failure_ =
@@ -350,6 +351,10 @@ Result<> RocksLogStore::Impl::reopen() {
         "the last write in the log is number {}, but the last synced write was number {}", found,
         write_number_));
   }
+  std::vector<std::string> older_files;
+  if (const auto listed = base_env_->GetChildren(path_, &older_files); !listed.ok()) {
+    return fail(listed.ToString());
+  }
   listener_->forget_background_full();
   const rocksdb::Status status = open_database(RocksDatabase::Mode::kReadWrite);
   if (status.ok()) {
@@ -362,7 +367,24 @@ Result<> RocksLogStore::Impl::reopen() {
   // The disk is still full: opens read-only, so that durable entries can be read meanwhile.
   const rocksdb::Status readable = open_database(RocksDatabase::Mode::kReadOnly);
   if (!readable.ok()) return fail(readable.ToString());
+  delete_unused_tables(older_files);
   return make_error(ErrorCode::kDiskFull, status.ToString());
+}
+
+// A failed open leaves table files behind, so each retry would use up more of the space that it
+// needs. Older files are kept, because the manifest record that dropped them may not be durable.
+void RocksLogStore::Impl::delete_unused_tables(const std::vector<std::string>& older_files) {
+  std::vector<rocksdb::LiveFileMetaData> live;
+  database_->db().GetLiveFilesMetaData(&live);
+  // If anything fails here, RocksDB deletes the files once it can be opened.
+  std::vector<std::string> names;
+  base_env_->GetChildren(path_, &names).PermitUncheckedError();
+  for (const std::string& name : names) {
+    if (name.ends_with(".sst") && !std::ranges::contains(older_files, name) &&
+        !std::ranges::contains(live, name, &rocksdb::LiveFileMetaData::relative_filename)) {
+      base_env_->DeleteFile(path_ + "/" + name).PermitUncheckedError();
+    }
+  }
 }
 
 // Deletes the table files that have only dropped entries. Files on level 0 and files in a
@@ -672,8 +694,8 @@ Result<> RocksLogStore::Impl::commit(PendingWriteBatch& draft) {
   if (!status.ok()) {
     std::string text =
         fmt::format("could not write to the log in {}: {}", path_, status.ToString());
-    // ENOSPC can be retried only if no sync has failed: after a failed sync, what is on the disk is
-    // unknown. If files are missing, nothing is retried, but an exit would lose the data in memory.
+    // After a failed sync, what is on the disk is unknown, so not even a full disk is retried. If
+    // files are missing, nothing is retried, but an exit would lose the data in memory.
     check_files();
     if (files_lost() || (is_disk_full(status) && !wal_preallocator_->sync_failed())) {
       hit_disk_full_ = true;

@@ -494,6 +494,17 @@ TEST(Findings, TheGravestComesFirst) {
   EXPECT_THAT(all[2].what, HasSubstr("n3 is loading"));
 }
 
+TEST(Findings, AFullDiskWithFreeSpaceSuggestsAQuota) {
+  ClusterStatus cluster = cluster_of(3);
+  NodeReport& report = *cluster.members[0].report;
+  report.disk_full = true;
+  report.needed_bytes = 2 << 20;
+  report.free_bytes = 1 << 20;
+  EXPECT_THAT(findings(cluster).at(0).advice, HasSubstr("once 2.00M of disk space is free"));
+  report.free_bytes = 3 << 20;
+  EXPECT_THAT(findings(cluster).at(0).advice, HasSubstr("3.00M free, so check for a disk quota"));
+}
+
 TEST(Findings, NotesLeaveTheClusterHealthy) {
   ClusterStatus cluster = cluster_of(4);
   cluster.members[0].report->release = "0.1.0";
