@@ -306,8 +306,8 @@ Finding unwritable_disk_finding(uint64_t id, const NodeReport& report, bool lead
   const std::string remedy =
       report.free_bytes > report.needed_bytes
           ? fmt::format(
-                "The file system has {} free, so check for a disk quota and for free "
-                "inodes (df -i). The node resumes automatically once it can write.",
+                "The node resumes automatically once it can write. The file system has {} free, so "
+                "a disk quota or a lack of inodes (df -i) may be the cause.",
                 human_bytes(report.free_bytes))
           : fmt::format(
                 "The node resumes automatically once {} of disk space is free (currently {}).",

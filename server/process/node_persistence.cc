@@ -102,6 +102,7 @@ bool has_start_point(const SnapshotSizes& files, raft::Index first_index, raft::
 struct NodePersistence::DiskSample {
   storage::SnapshotId snapshot;  // the newest one when the sample was begun
   raft::Index first_index = 0;   // of the log, at that time
+  bool disk_full = false;        // at that time
   Result<SnapshotSurvey> survey{};
   std::optional<uint64_t> free_bytes{};
   std::string contents{};
@@ -181,21 +182,22 @@ void NodePersistence::report_lost_files() {
 
 void NodePersistence::report_disk_space(bool full) {
   if (std::exchange(disk_full_reported_, full) == full) return;
+  const std::string& directory = config_.data_dir;
+  const std::string available = human_bytes(process_.disk_free_bytes);
   if (!full) {
-    return events_.report(
-        Severity::kGood, "disk",
-        fmt::format("the disk containing {} has free space again", config_.data_dir));
+    events_.report(Severity::kGood, "disk",
+                   fmt::format("the disk containing {} has free space again", directory));
+  } else if (process_.disk_free_bytes > process_.disk_needed_bytes) {
+    events_.report(Severity::kError, "disk",
+                   fmt::format("there is no space for writes in {}, although {} is free; a disk "
+                               "quota or a lack of inodes may be the cause",
+                               directory, available));
+  } else {
+    events_.report(Severity::kError, "disk",
+                   fmt::format("the disk containing {} is full or nearly full; writes are refused "
+                               "until {} is free (currently {})",
+                               directory, human_bytes(process_.disk_needed_bytes), available));
   }
-  const bool looks_free = process_.disk_free_bytes > process_.disk_needed_bytes;
-  events_.report(
-      Severity::kError, "disk",
-      fmt::format("the disk containing {} is full or nearly full; writes are refused until "
-                  "{} is free (currently {}){}",
-                  config_.data_dir, human_bytes(process_.disk_needed_bytes),
-                  human_bytes(process_.disk_free_bytes),
-                  looks_free
-                      ? " and available to the node; check for a disk quota and for free inodes"
-                      : ""));
 }
 
 // How the paths of old data begin, which the node has set aside and never deletes.
@@ -214,6 +216,7 @@ void NodePersistence::sample_disk() {
   const raft::SnapshotMeta& newest = replica_->dataset().snapshots().newest();
   const auto sample = std::make_shared<DiskSample>(DiskSample{
       {.term = newest.term, .index = newest.index}, replica_->consensus().first_index()});
+  sample->disk_full = storage_.disk_full();
   constexpr uint64_t kSamplesPerScan = 60;  // `dir` may have many files
   if (disk_samples_++ % kSamplesPerScan == 0) sample->preserved_prefixes = preserved_prefixes();
   snapshot_sizes_.try_emplace(sample->snapshot, snapshot_status().bytes);
@@ -248,7 +251,8 @@ void NodePersistence::on_disk_sample(const DiskSample& sample) {
       storage_.log().free_bytes_needed() + storage_.snapshots().refused_bytes();
   process_.disk_contents = sample.contents;
   if (!sample.preserved_prefixes.empty()) process_.preserved_files = sample.preserved;
-  if (!process_.files_lost) report_disk_space(storage_.disk_full());
+  // The free space explains a full disk only if it was measured while the disk was full.
+  if (!process_.files_lost) report_disk_space(sample.disk_full && storage_.disk_full());
   // Until the newest snapshot is loaded, it may turn out to be damaged, and older files be needed.
   if (replica_->dataset().awaits_snapshot()) return;
   snapshots.set_disk_space(replica_->state(), *sample.free_bytes, process_.disk_needed_bytes);

@@ -425,8 +425,13 @@ TEST_F(FailingDisk, AFailedReopenDeletesItsTableFilesUnlessTheManifestListsThem)
   EXPECT_EQ(table_files(), 2);
 
   faults_.rename_reports_failure = false;
-  const auto written = try_write(more);
-  ASSERT_TRUE(written) << written.error();
+  ASSERT_TRUE(try_write(more));
+
+  faults_.append_fails = true;
+  ASSERT_FALSE(try_write(Write().append(3, 1)));
+  faults_.table_files_allowed = 1;
+  ASSERT_FALSE(try_write(Write().append(3, 1)));
+  EXPECT_EQ(table_files(), 2) << "only the older files must remain";
   EXPECT_EQ(describe(read(*store_, 1, 2)),
             (std::vector{describe(entry(1, 1, "kept")), describe(entry(2, 1, "waits"))}));
 }

@@ -372,18 +372,19 @@ Result<> RocksLogStore::Impl::reopen() {
 }
 
 // A failed open leaves table files behind, so each retry would use up more of the space that it
-// needs. Older files are kept, because the manifest record that dropped them may not be durable.
+// needs. Whatever is not deleted here, RocksDB deletes once it can be opened.
 void RocksLogStore::Impl::delete_unused_tables(const std::vector<std::string>& older_files) {
+  const auto is_new = [&](const std::string& name) {
+    return name.ends_with(".sst") && !std::ranges::contains(older_files, name);
+  };
   std::vector<rocksdb::LiveFileMetaData> live;
   database_->db().GetLiveFilesMetaData(&live);
-  // If anything fails here, RocksDB deletes the files once it can be opened.
+  // If the open has changed the manifest, any new file may be needed after a power failure.
+  if (std::ranges::any_of(live, is_new, &rocksdb::LiveFileMetaData::relative_filename)) return;
   std::vector<std::string> names;
   base_env_->GetChildren(path_, &names).PermitUncheckedError();
   for (const std::string& name : names) {
-    if (name.ends_with(".sst") && !std::ranges::contains(older_files, name) &&
-        !std::ranges::contains(live, name, &rocksdb::LiveFileMetaData::relative_filename)) {
-      base_env_->DeleteFile(path_ + "/" + name).PermitUncheckedError();
-    }
+    if (is_new(name)) base_env_->DeleteFile(path_ + "/" + name).PermitUncheckedError();
   }
 }
 

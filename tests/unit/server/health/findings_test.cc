@@ -502,7 +502,7 @@ TEST(Findings, AFullDiskWithFreeSpaceSuggestsAQuota) {
   report.free_bytes = 1 << 20;
   EXPECT_THAT(findings(cluster).at(0).advice, HasSubstr("once 2.00M of disk space is free"));
   report.free_bytes = 3 << 20;
-  EXPECT_THAT(findings(cluster).at(0).advice, HasSubstr("3.00M free, so check for a disk quota"));
+  EXPECT_THAT(findings(cluster).at(0).advice, HasSubstr("3.00M free, so a disk quota"));
 }
 
 TEST(Findings, NotesLeaveTheClusterHealthy) {
