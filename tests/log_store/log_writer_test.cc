@@ -253,7 +253,8 @@ TEST_F(Writer, BacksOffAfterASlowAttemptOnAFullDisk) {
   auto writer = make();
   writer->submit(numbered(1));
   store_.await_write(1);
-  std::this_thread::sleep_for(kAttempt);  // the write is blocked meanwhile
+  // The sleep makes the blocked write slow. It awaits nothing: a delay only lengthens the pause.
+  std::this_thread::sleep_for(kAttempt);
   const auto failed_at = std::chrono::steady_clock::now();
   store_.open();
   store_.await_write(2);
