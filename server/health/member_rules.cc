@@ -44,10 +44,16 @@ std::string disk_contents_text(const NodeReport& report) {
   return report.disk_contents.empty() ? "" : fmt::format(" Disk usage: {}.", report.disk_contents);
 }
 
+// True if something other than the file system's free space must be preventing writes.
+bool is_full_despite_free_space(const NodeReport& report) {
+  return report.disk_full && report.free_bytes > report.needed_bytes;
+}
+
 std::string advice_on_freeing_space(const NodeReport& report) {
   return fmt::format(
-      "Enlarge the disk or delete other files, but do not delete anything in the log or snapshots "
+      "{} or delete other files, but do not delete anything in the log or snapshots "
       "directories.{} See *A disk is full* in docs/operating/troubleshooting.md.",
+      is_full_despite_free_space(report) ? "Raise the limit" : "Enlarge the disk",
       report.flush_index == 0 ? ""
                               : " The node is keeping data so that a flush can be undone; to "
                                 "discard that data, run 'CONFIG SET flush_keep_s 0'.");
@@ -304,7 +310,7 @@ Finding unwritable_disk_finding(uint64_t id, const NodeReport& report, bool lead
             "docs/operating/recovery.md."};
   }
   const std::string remedy =
-      report.free_bytes > report.needed_bytes
+      is_full_despite_free_space(report)
           ? fmt::format(
                 "The node resumes automatically once it can write. The file system has {} free, so "
                 "a disk quota or a lack of inodes (df -i) may be the cause.",

@@ -449,6 +449,21 @@ TEST_F(FailingDisk, OnlyACompactionMayUseTheWholeReserve) {
   EXPECT_FALSE(try_write(Write().compact(2, 1, 3)));
 }
 
+TEST_F(FailingDisk, TheSpaceNeededIncludesARefusedWrite) {
+  const uint64_t usual = store_->free_bytes_needed();
+  const Write large = Write().hard_state(1, 1).append(1, 1, std::string(90 << 20, 'x'));
+  faults_.free_bytes = usual;
+  ASSERT_FALSE(try_write(large));
+  const uint64_t needed = store_->free_bytes_needed();
+  EXPECT_GT(needed, usual);
+  faults_.free_bytes = needed - 1;
+  EXPECT_FALSE(try_write(large));
+  EXPECT_EQ(store_->free_bytes_needed(), needed);
+  faults_.free_bytes = needed;
+  EXPECT_TRUE(try_write(large));
+  EXPECT_EQ(store_->free_bytes_needed(), usual);
+}
+
 TEST_F(FailingDisk, ACompactionDoesNotReopenRocksDbWithoutTheReserve) {
   write(*store_, Write().hard_state(1, 1).append(1, 1));
   const Write compaction = Write().compact(1, 1, 2);

@@ -2,6 +2,7 @@
 
 #include <rocksdb/env.h>
 
+#include <algorithm>
 #include <chrono>
 #include <utility>
 
@@ -38,7 +39,14 @@ bool DiskSpaceGuard::allows(size_t bytes) {
     refreshed_at_ms_ = now;
     written_since_refresh_ = kDiskCopiesPerByte * bytes;
   }
-  return free_.load(std::memory_order_relaxed) >= floor + written_since_refresh_;
+  const uint64_t needed = floor + written_since_refresh_;
+  const bool allowed = free_.load(std::memory_order_relaxed) >= needed;
+  needed_by_refused_write_.store(allowed ? 0 : needed, std::memory_order_relaxed);
+  return allowed;
+}
+
+uint64_t DiskSpaceGuard::free_bytes_needed() const {
+  return std::max(limits_.enough_bytes(), needed_by_refused_write_.load(std::memory_order_relaxed));
 }
 
 bool DiskSpaceGuard::has_room_for_small_write() const {
@@ -52,7 +60,7 @@ bool DiskSpaceGuard::allows_compaction() const {
 void DiskSpaceGuard::refresh() {
   const uint64_t free = free_bytes();
   free_.store(free, std::memory_order_relaxed);
-  const uint64_t enough = is_low_on_space() ? enough_bytes() : limits_.low_bytes();
+  const uint64_t enough = is_low_on_space() ? limits_.enough_bytes() : limits_.low_bytes();
   low_on_space_.store(free < enough, std::memory_order_relaxed);
 }
 

@@ -43,7 +43,9 @@ class DiskSpaceGuard {
   bool is_low_on_space() const { return low_on_space_.load(std::memory_order_relaxed); }
   // True if allows() would accept a small write, by the cached value. Any thread.
   bool has_room_for_small_write() const;
-  uint64_t enough_bytes() const { return limits_.enough_bytes(); }
+  // The free space that clears is_low_on_space(), and suffices for the last write if allows() has
+  // refused it. Any thread.
+  uint64_t free_bytes_needed() const;
 
  private:
   uint64_t free_bytes() const;
@@ -54,6 +56,7 @@ class DiskSpaceGuard {
 
   std::atomic<uint64_t> free_ = 0;
   std::atomic<bool> low_on_space_ = false;
+  std::atomic<uint64_t> needed_by_refused_write_ = 0;
 
   // For the writing thread only.
   uint64_t written_since_refresh_ = 0;

@@ -853,7 +853,7 @@ bool RocksLogStore::takes_small_writes() const {
   return impl_->space_guard().has_room_for_small_write() && !files_lost();
 }
 uint64_t RocksLogStore::free_bytes_needed() const {
-  return impl_->space_guard().enough_bytes();
+  return impl_->space_guard().free_bytes_needed();
 }
 void RocksLogStore::check_files() const {
   impl_->check_files();

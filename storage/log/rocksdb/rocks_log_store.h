@@ -90,7 +90,7 @@ class RocksLogStore : public LogStore {
   bool disk_full() const override;
   // Any thread. True if a write of a few kilobytes would not have to wait, even if disk_full().
   bool takes_small_writes() const;
-  // With this much free space, disk_full() is false.
+  // Any thread. With this much free space, disk_full() is false and a refused write() can proceed.
   uint64_t free_bytes_needed() const;
 
   // Any thread, after recover(). Looks for missing files now, instead of within a second.

@@ -501,8 +501,12 @@ TEST(Findings, AFullDiskWithFreeSpaceSuggestsAQuota) {
   report.needed_bytes = 2 << 20;
   report.free_bytes = 1 << 20;
   EXPECT_THAT(findings(cluster).at(0).advice, HasSubstr("once 2.00M of disk space is free"));
+  EXPECT_THAT(findings(cluster).at(0).advice, HasSubstr("Enlarge the disk"));
   report.free_bytes = 3 << 20;
-  EXPECT_THAT(findings(cluster).at(0).advice, HasSubstr("3.00M free, so a disk quota"));
+  const std::string advice = findings(cluster).at(0).advice;
+  EXPECT_THAT(advice, HasSubstr("3.00M free, so a disk quota"));
+  EXPECT_THAT(advice, HasSubstr("Raise the limit"));
+  EXPECT_THAT(advice, testing::Not(HasSubstr("Enlarge the disk")));
 }
 
 TEST(Findings, NotesLeaveTheClusterHealthy) {
