@@ -204,6 +204,7 @@ int run_command(const CliCommandSpec& entry, std::span<const std::string> args,
   if (const auto parsed = flags.parse(args); !parsed) {
     return usage_error(console, fmt::format("{}: {}", entry.name, parsed.error().text), see);
   }
+  common.names_timeout = flags.was_given("timeout_ms");
   const LocalNode local =
       common.nodes.empty() ? default_nodes(console) : with_local_tls(common.nodes);
   const char* from_environment = std::getenv("RAFTKV_NODES");

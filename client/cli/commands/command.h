@@ -25,12 +25,17 @@ struct CommonFlags {
   TlsFlags tls{""};
   int64_t timeout_ms = 5000;
   bool json = false;
-  int64_t shard = 0;         // 0: not given. See CliCommand::takes_shard()
-  bool names_nodes = false;  // the nodes are not a default
-  std::string_view command;  // its name, for messages
+  int64_t shard = 0;           // 0: not given. See CliCommand::takes_shard()
+  bool names_nodes = false;    // the nodes are not a default
+  bool names_timeout = false;  // timeout_ms is not the default
+  std::string_view command;    // its name, for messages
 
   CommonFlags();
   std::chrono::milliseconds timeout() const { return std::chrono::milliseconds(timeout_ms); }
+  // For a command that has a default timeout of its own.
+  std::chrono::milliseconds timeout_or(std::chrono::milliseconds own_default) const {
+    return names_timeout ? timeout() : own_default;
+  }
   void declare(Flags& flags);
 };
 

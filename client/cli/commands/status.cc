@@ -18,10 +18,6 @@ namespace {
 
 using Json = nlohmann::json;
 
-// A node that does not answer within this time counts as down, so that a dead node does not delay
-// the output.
-constexpr int64_t kStatusTimeoutMs = 1000;
-
 std::string leader_name(uint64_t id) {
   return id == 0 ? "none" : fmt::format("n{}", id);
 }
@@ -207,7 +203,8 @@ class StatusCommand : public CliCommand {
                                 "--watch cannot be combined with --json or --long");
     if (watch_)
       return watch_cluster(console, nodes, common.shard, std::chrono::seconds(interval_s_));
-    const auto timeout = std::chrono::milliseconds(std::min(kStatusTimeoutMs, common.timeout_ms));
+    // The default is short, so that a dead node hardly delays the output.
+    const auto timeout = common.timeout_or(kNodeTimeout);
     const std::vector<ProbedShard> shards = ClusterProbe(nodes, common.shard).ask(timeout);
     if (shards.empty()) return report_error(console, common, no_such_shard(common.shard));
     if (shards.size() > 1) return print_shards(console, shards, common.json);
@@ -258,7 +255,8 @@ CliCommandSpecs status_commands() {
   return {
       {"status", "show the leader, and each node's role and lag",
        "Queries each node directly. Exits with code 0 if there is a leader and a majority of\n"
-       "nodes are up. Use --watch for a live view.",
+       "nodes are up. Use --watch for a live view. Without --watch, --timeout_ms sets how long\n"
+       "to wait for a node (default: 1000).",
        make_command<StatusCommand>},
   };
 }

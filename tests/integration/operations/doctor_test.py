@@ -13,7 +13,7 @@ import socket
 import subprocess
 import unittest
 
-from tests.harness.cluster import CLI, ONE_LEADER, Cluster, die_with_parent, patience, until
+from tests.harness.cluster import CLI, ONE_LEADER, PROBE_TIMEOUT, Cluster, die_with_parent, patience, until
 from tests.integration.cluster.founding_test import Unstarted, start
 from tests.integration.storage.disk_full_test import SmallDisks, fill
 
@@ -22,7 +22,7 @@ USUAL = {"one-machine", "disk-slow"}
 
 
 def doctor(node, *more):
-    command = [CLI, "doctor", "--nodes", f"{node.host}:{node.port}", *more]
+    command = [CLI, "doctor", "--nodes", f"{node.host}:{node.port}", *PROBE_TIMEOUT, *more]
     return subprocess.run(command, capture_output=True, text=True, timeout=patience(30))
 
 

@@ -13,7 +13,7 @@ import pytest
 
 from tests.chaos.chaos_cluster import preloading
 from tests.harness.certificates import Authority
-from tests.harness.cluster import CLI, HOST, until
+from tests.harness.cluster import CLI, HOST, PROBE_TIMEOUT, until
 from tests.harness.external_replica import info
 from tests.harness.in_folder import SECONDS, InFolder, call
 from tests.harness.wire import Connection, ConnectionLost
@@ -60,7 +60,8 @@ class Saving(InFolder):
         subprocess.run(["mount", "-o", f"remount,size={size}", self.home], check=True)
 
     def doctor(self):
-        return subprocess.run([CLI, "doctor", "--nodes", f"{HOST}:7001"], capture_output=True, text=True, timeout=2 * SECONDS).stdout
+        command = [CLI, "doctor", "--nodes", f"{HOST}:7001", *PROBE_TIMEOUT]
+        return subprocess.run(command, capture_output=True, text=True, timeout=2 * SECONDS).stdout
 
 
 class EndOfAStop(Saving):

@@ -15,7 +15,7 @@ import pytest
 
 from tests.harness.beside_redis import start_redis
 from tests.harness.certificates import Authority
-from tests.harness.cluster import BUILD_DIR, CLI, HOST, ROOT, SERVER, TIME_FACTOR, Cluster, until
+from tests.harness.cluster import BUILD_DIR, CLI, HOST, PROBE_TIMEOUT, ROOT, SERVER, TIME_FACTOR, Cluster, until
 from tests.harness.in_folder import READY, SECONDS, InFolder, call, setting
 from tests.harness.own_network import OUTSIDE_ADDRESS
 from tests.harness.shards import ShardedCluster
@@ -284,7 +284,7 @@ class Sentinel(InFolder):
         with Connection((HOST, 6379), SECONDS) as client:
             self.assertIn("REPLICAOF not allowed", str(demote(client)))
         until(lambda: "SENTINEL REMOVE" in node.log(), 30, "the log has the advice")
-        doctor = subprocess.run([CLI, "doctor", "--nodes", f"{HOST}:6379"], capture_output=True, text=True, timeout=SECONDS)
+        doctor = subprocess.run([CLI, "doctor", "--nodes", f"{HOST}:6379", *PROBE_TIMEOUT], capture_output=True, text=True, timeout=SECONDS)
         self.assertRegex(doctor.stdout, r"(?s)REPLICAOF.*SENTINEL\s+REMOVE\s+<master-name>.*clears")
 
     def test_a_rejected_replicaof_is_reported(self):

@@ -200,6 +200,17 @@ TEST(CliStatusHealth, NodesThatHangCostOneSecondTogether) {
   EXPECT_THAT(result.out, HasSubstr("unreachable (request timed out)"));
 }
 
+TEST(CliStatusHealth, TheUserCanWaitLongerForANode) {
+  FakeNode silent([](const Args&) { return silence(); });
+  for (const char* command : {"status", "doctor"}) {
+    const auto start = Clock::now();
+    const CliRun result =
+        cli({command, "--timeout_ms=2500", "--nodes", silent.address().to_string()});
+    EXPECT_GT(Clock::now() - start, 2400ms) << command;
+    EXPECT_THAT(result.out + result.err, HasSubstr("request timed out")) << command;
+  }
+}
+
 TEST(CliStatusHealth, NodesThatEachServeAloneAreNoCluster) {
   const auto status_of = [](const std::string& first, const std::string& second) {
     const auto one = node({.id = 1, .role = "leader", .members = 1, .peers = first});
