@@ -185,6 +185,7 @@ int run_command(const CliCommandSpec& entry, std::span<const std::string> args,
   const std::unique_ptr<CliCommand> command = entry.make();
   CommonFlags common;
   common.command = entry.name;
+  common.timeout_ms = command->default_timeout().count();
   Flags flags;
   command->declare(flags);
   if (command->takes_shard()) {
@@ -204,7 +205,6 @@ int run_command(const CliCommandSpec& entry, std::span<const std::string> args,
   if (const auto parsed = flags.parse(args); !parsed) {
     return usage_error(console, fmt::format("{}: {}", entry.name, parsed.error().text), see);
   }
-  common.names_timeout = flags.was_given("timeout_ms");
   const LocalNode local =
       common.nodes.empty() ? default_nodes(console) : with_local_tls(common.nodes);
   const char* from_environment = std::getenv("RAFTKV_NODES");

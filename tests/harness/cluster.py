@@ -45,7 +45,7 @@ TIME_FACTOR = float(os.environ.get("RAFTKV_TIME_FACTOR", MEMORY_FACTOR))
 # These time limits of the servers are multiplied, too. Otherwise a node would take a slow one for a dead one.
 LIMITS_MS = {"election_timeout_ms": 400, "disk_stall_ms": 2000, "main_thread_busy_ms": 30_000}
 SCALED_TIMEOUTS = [f"--{name}={round(ms * TIME_FACTOR)}" for name, ms in LIMITS_MS.items() if TIME_FACTOR > 1]
-# By default, raftkv-cli status and doctor report a node as down after a second or two, which an instrumented node may exceed.
+# By default, raftkv-cli status, doctor and events report a node as down after a second or two, which an instrumented node may exceed.
 PROBE_TIMEOUT = (f"--timeout_ms={round(1000 * TIME_FACTOR)}",) if SANITIZED else ()
 # A node does not count as dead, or its disk as hung, if the machine stands still for some seconds. All releases have these flags.
 # A sanitizer does not prolong such a pause, and many cases wait for these timeouts to expire, so the allowance is not multiplied.
@@ -520,7 +520,7 @@ class Cluster:
             until(lambda field=field: int(node.raft_if_up().get(field, -1)) >= goal, seconds, f"{field} of {node} reaches {goal}")
 
     def run_cli(self, *args, seconds=60):
-        if args[0] in ("status", "doctor") and not any("--timeout_ms" in str(arg) for arg in args):
+        if args[0] in ("status", "doctor", "events") and not any("--timeout_ms" in str(arg) for arg in args):
             args += PROBE_TIMEOUT
         return subprocess.run(
             [CLI, *args, "--nodes", self.node_list],

@@ -23,19 +23,14 @@ struct CommonFlags {
   std::string user;
   std::string password_file;
   TlsFlags tls{""};
-  int64_t timeout_ms = 5000;
+  int64_t timeout_ms = 0;  // the default is CliCommand::default_timeout()
   bool json = false;
-  int64_t shard = 0;           // 0: not given. See CliCommand::takes_shard()
-  bool names_nodes = false;    // the nodes are not a default
-  bool names_timeout = false;  // timeout_ms is not the default
-  std::string_view command;    // its name, for messages
+  int64_t shard = 0;         // 0: not given. See CliCommand::takes_shard()
+  bool names_nodes = false;  // the nodes are not a default
+  std::string_view command;  // its name, for messages
 
   CommonFlags();
   std::chrono::milliseconds timeout() const { return std::chrono::milliseconds(timeout_ms); }
-  // For a command that has a default timeout of its own.
-  std::chrono::milliseconds timeout_or(std::chrono::milliseconds own_default) const {
-    return names_timeout ? timeout() : own_default;
-  }
   void declare(Flags& flags);
 };
 
@@ -50,6 +45,9 @@ class CliCommand {
   virtual void declare(Flags& flags) = 0;
   // True if it has the flag --shard.
   virtual bool takes_shard() const { return false; }
+  // The default of --timeout_ms. Commands that report on every node use a shorter one, so that a
+  // dead node hardly delays their output.
+  virtual std::chrono::milliseconds default_timeout() const { return std::chrono::seconds(5); }
   virtual int run(const Console& console, const std::vector<Address>& nodes,
                   const CommonFlags& common) = 0;
 };

@@ -15,7 +15,6 @@ namespace {
 using Json = nlohmann::json;
 
 constexpr int kExitNoNodeAnswered = 2;
-constexpr std::chrono::seconds kDoctorTimeout{2};
 
 std::string no_answer_reason(const ClusterStatus& status) {
   std::string text;
@@ -81,10 +80,11 @@ class DoctorCommand : public CliCommand {
  public:
   void declare(Flags&) override {}
   bool takes_shard() const override { return true; }
+  std::chrono::milliseconds default_timeout() const override { return 2 * kNodeTimeout; }
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
-    const auto timeout = common.timeout_or(kDoctorTimeout);
+    const auto timeout = common.timeout();
     const std::vector<ProbedShard> shards = ClusterProbe(nodes, common.shard).ask(timeout);
     if (shards.empty()) return report_error(console, common, no_such_shard(common.shard));
     const ClusterStatus& status = shards.front().status;
@@ -112,8 +112,7 @@ CliCommandSpecs doctor_commands() {
   return {
       {"doctor", "diagnose problems in the cluster and suggest fixes",
        "Queries every node. Exits with code 0 if the cluster is healthy (notes do not count as\n"
-       "problems), 1 if there is a warning or an error, and 2 if no node could be queried.\n"
-       "--timeout_ms sets how long to wait for a node (default: 2000).",
+       "problems), 1 if there is a warning or an error, and 2 if no node could be queried.",
        make_command<DoctorCommand>},
   };
 }

@@ -38,6 +38,7 @@ class EventsCommand : public CliCommand {
                  "keep printing new events as they happen, until you press Ctrl-C");
   }
   bool takes_shard() const override { return true; }
+  std::chrono::milliseconds default_timeout() const override { return kNodeTimeout; }
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
@@ -45,7 +46,7 @@ class EventsCommand : public CliCommand {
     ClusterProbe probe(nodes, common.shard, ShardProbe::Events::kFollow);
     while (true) {
       const Deadline next = Clock::now() + kEventsPollInterval;
-      const std::vector<ProbedShard> shards = probe.ask(kNodeTimeout);
+      const std::vector<ProbedShard> shards = probe.ask(common.timeout());
       if (shards.empty()) return report_error(console, common, no_such_shard(common.shard));
       std::vector<NodeStatus> asked;
       for (const ProbedShard& shard : shards)

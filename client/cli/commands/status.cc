@@ -195,16 +195,16 @@ class StatusCommand : public CliCommand {
     flags.number("interval", &interval_s_, 1, 3600, "refresh interval for --watch, in seconds");
   }
   bool takes_shard() const override { return true; }
+  std::chrono::milliseconds default_timeout() const override { return kNodeTimeout; }
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
     if (watch_ && (common.json || long_))
       return report_usage_error(console, common,
                                 "--watch cannot be combined with --json or --long");
+    const auto timeout = common.timeout();
     if (watch_)
-      return watch_cluster(console, nodes, common.shard, std::chrono::seconds(interval_s_));
-    // The default is short, so that a dead node hardly delays the output.
-    const auto timeout = common.timeout_or(kNodeTimeout);
+      watch_cluster(console, nodes, common.shard, std::chrono::seconds(interval_s_), timeout);
     const std::vector<ProbedShard> shards = ClusterProbe(nodes, common.shard).ask(timeout);
     if (shards.empty()) return report_error(console, common, no_such_shard(common.shard));
     if (shards.size() > 1) return print_shards(console, shards, common.json);
@@ -255,8 +255,7 @@ CliCommandSpecs status_commands() {
   return {
       {"status", "show the leader, and each node's role and lag",
        "Queries each node directly. Exits with code 0 if there is a leader and a majority of\n"
-       "nodes are up. Use --watch for a live view. Without --watch, --timeout_ms sets how long\n"
-       "to wait for a node (default: 1000).",
+       "nodes are up. Use --watch for a live view.",
        make_command<StatusCommand>},
   };
 }

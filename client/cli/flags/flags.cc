@@ -171,11 +171,6 @@ bool Flags::has(std::string_view name) const {
   return std::ranges::contains(flags_, name, &Flag::name);
 }
 
-bool Flags::was_given(std::string_view name) const {
-  return std::ranges::any_of(flags_,
-                             [name](const Flag& flag) { return flag.given && flag.name == name; });
-}
-
 Flags::Flag* Flags::find(std::string_view name) {
   const auto found = std::find_if(flags_.begin(), flags_.end(),
                                   [name](const Flag& flag) { return flag.name == name; });

@@ -45,8 +45,6 @@ class Flags {
   [[nodiscard]] Result<> parse(std::span<const std::string> args);
 
   bool has(std::string_view name) const;
-  // True if parse() has found the flag among the arguments.
-  bool was_given(std::string_view name) const;
 
   // One paragraph for each flag, in the order of declaration.
   std::string help() const;

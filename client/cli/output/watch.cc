@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <condition_variable>
+#include <cstdlib>
 #include <mutex>
 #include <optional>
 #include <stop_token>
@@ -84,12 +85,13 @@ std::string nodes_table(const std::vector<ProbedShard>& shards, size_t columns) 
 // Asks the nodes in a separate thread, so that the screen reacts to keys and a new size at once.
 class ProbeThread {
  public:
-  ProbeThread(const std::vector<Address>& nodes, int64_t shard, std::chrono::milliseconds interval)
-      : thread_([this, nodes, shard, interval](const std::stop_token& ending) {
+  ProbeThread(const std::vector<Address>& nodes, int64_t shard, std::chrono::milliseconds interval,
+              std::chrono::milliseconds timeout)
+      : thread_([this, nodes, shard, interval, timeout](const std::stop_token& ending) {
           ClusterProbe probe(nodes, shard, ShardProbe::Events::kFollow);
           while (!ending.stop_requested()) {
             const Deadline next = Clock::now() + interval;
-            std::vector<ProbedShard> status = probe.ask(kNodeTimeout);
+            std::vector<ProbedShard> status = probe.ask(timeout);
             std::unique_lock lock(mutex_);
             updates_.push_back(std::move(status));
             wakeup_.wait_until(lock, ending, next, [] { return false; });
@@ -108,10 +110,11 @@ class ProbeThread {
   std::jthread thread_;  // the last member, so that it ends before the others are destroyed
 };
 
-int watch_on_screen(const std::vector<Address>& nodes, int64_t shard,
-                    std::chrono::milliseconds interval) {
+[[noreturn]] void watch_on_screen(const std::vector<Address>& nodes, int64_t shard,
+                                  std::chrono::milliseconds interval,
+                                  std::chrono::milliseconds timeout) {
   std::optional<Screen> screen(std::in_place);
-  ProbeThread probe_thread(nodes, shard, interval);
+  ProbeThread probe_thread(nodes, shard, interval, timeout);
   WatchView view;
   bool known = false;
   for (;;) {
@@ -124,8 +127,8 @@ int watch_on_screen(const std::vector<Address>& nodes, int64_t shard,
       screen->draw(view.render(screen->columns(), screen->rows()));
     }
   }
-  screen.reset();  // now, because ~ProbeThread() may wait a second for an answer
-  return kExitOk;
+  screen.reset();
+  std::_Exit(kExitOk);  // ~ProbeThread() would wait for an unresponsive node until the timeout
 }
 
 }  // namespace
@@ -199,14 +202,14 @@ std::string WatchView::render_plain_text() const {
   return text + "\n";
 }
 
-int watch_cluster(const Console& console, const std::vector<Address>& nodes, int64_t shard,
-                  std::chrono::milliseconds interval) {
-  if (console.out_is_terminal) return watch_on_screen(nodes, shard, interval);
+void watch_cluster(const Console& console, const std::vector<Address>& nodes, int64_t shard,
+                   std::chrono::milliseconds interval, std::chrono::milliseconds timeout) {
+  if (console.out_is_terminal) watch_on_screen(nodes, shard, interval, timeout);
   ClusterProbe probe(nodes, shard, ShardProbe::Events::kFollow);
   WatchView view;
   for (;;) {
     const Deadline next = Clock::now() + interval;
-    view.update(probe.ask(kNodeTimeout));
+    view.update(probe.ask(timeout));
     console.out(view.render_plain_text());
     std::this_thread::sleep_until(next);
   }

@@ -41,9 +41,10 @@ class WatchView {
   std::vector<Event> updates_;                                     // those of the last update
 };
 
-// On a terminal, draws the view until the user ends it, and returns the exit code. Otherwise prints
-// a block of text in each interval and never returns. `shard`: see ClusterProbe.
-int watch_cluster(const Console& console, const std::vector<Address>& nodes, int64_t shard,
-                  std::chrono::milliseconds interval);
+// On a terminal, draws the view until the user ends it, and then exits the process. Otherwise
+// prints a block of text in each interval. `shard` and `timeout`: see ClusterProbe.
+[[noreturn]] void watch_cluster(const Console& console, const std::vector<Address>& nodes,
+                                int64_t shard, std::chrono::milliseconds interval,
+                                std::chrono::milliseconds timeout);
 
 }  // namespace raftkv::client

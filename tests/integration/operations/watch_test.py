@@ -6,6 +6,7 @@ import pty
 import re
 import select
 import signal
+import socket
 import struct
 import subprocess
 import termios
@@ -99,6 +100,32 @@ class Watch(ClusterTestCase):
             end(terminal)
             self.assertEqual(terminal.end(), 0)
             self.assertLess(time.monotonic() - begin, 3 * TIME_FACTOR)
+
+    def test_it_waits_for_a_node_as_long_as_the_user_asks(self):
+        with socket.create_server(("127.0.0.1", 0)) as silent:
+            command = [CLI, "status", "--watch", "--timeout_ms=2500", "--nodes", f"127.0.0.1:{silent.getsockname()[1]}"]
+            with self.subTest("in a terminal"):
+                begin = time.monotonic()
+                terminal = Terminal(command)
+                until(terminal.lines, 15, "a picture")
+                self.assertGreater(time.monotonic() - begin, 2.4)
+                terminal.press(b"q")
+                self.assertEqual(terminal.end(), 0)
+            with self.subTest("in a pipe"):
+                begin = time.monotonic()
+                with subprocess.Popen(command, stdout=subprocess.PIPE, preexec_fn=die_with_parent) as process:
+                    line = process.stdout.readline()
+                    process.kill()
+                self.assertTrue(line)
+                self.assertGreater(time.monotonic() - begin, 2.4)
+
+    def test_it_exits_while_it_waits_for_a_node(self):
+        with socket.create_server(("127.0.0.1", 0)) as silent:
+            silent.settimeout(patience(10))
+            terminal = Terminal([CLI, "status", "--watch", "--timeout_ms=3600000", "--nodes", f"127.0.0.1:{silent.getsockname()[1]}"])
+            with silent.accept()[0]:
+                terminal.press(b"q")
+                self.assertEqual(terminal.end(), 0)
 
     def test_a_pipe_gets_a_block_each_time(self):
         command = [CLI, "status", "--watch", "--nodes", self.cluster.node_list]

@@ -202,7 +202,7 @@ TEST(CliStatusHealth, NodesThatHangCostOneSecondTogether) {
 
 TEST(CliStatusHealth, TheUserCanWaitLongerForANode) {
   FakeNode silent([](const Args&) { return silence(); });
-  for (const char* command : {"status", "doctor"}) {
+  for (const char* command : {"status", "doctor", "events"}) {
     const auto start = Clock::now();
     const CliRun result =
         cli({command, "--timeout_ms=2500", "--nodes", silent.address().to_string()});
