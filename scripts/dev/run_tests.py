@@ -102,9 +102,11 @@ class Run:
 
     def workers(self, tier):
         classes = sum(file.read_text(encoding="utf-8").count("\nclass ") for file in self.python_files(tier))
-        # A long case keeps a core busy, and instrumented servers need about half of one.
+        # A long case keeps a core busy, and so do many --ci cases under TSan. If they share a core, their nodes miss timeouts.
+        # Other instrumented cases need about half a core.
+        needs_a_core = tier == "long" or (tier, self.preset) == ("ci", "tsan")
         instrumented = self.preset in ("asan", "tsan", "coverage")
-        limit = CORES if tier == "long" else 2 * CORES if instrumented else WORKERS
+        limit = CORES if needs_a_core else 2 * CORES if instrumented else WORKERS
         return 0 if classes == 1 else min(classes, WORKERS, limit)
 
     def ctest(self, tier):

@@ -10,7 +10,7 @@ import pytest
 
 from tests.harness.beside_redis import debian_redis, start_redis
 from tests.harness.certificates import Authority
-from tests.harness.cluster import HOST, TIME_FACTOR, Cluster, patience, until
+from tests.harness.cluster import HOST, ONE_LEADER, TIME_FACTOR, Cluster, patience, until
 from tests.harness.external_replica import FAR, Followed, Follows, contents, info
 from tests.harness.wire import Connection, ConnectionLost
 
@@ -224,8 +224,10 @@ class Redis7(Follows, Followed):
         until(all_wait, 60, "each gets its file")
 
     def test_recording_does_not_count_for_the_memory_of_a_script(self):
-        self.addCleanup(self.ours.call, "CONFIG", "SET", "maxmemory", 0)
-        self.ours.call("CONFIG", "SET", "maxmemory", "1mb")
+        # A single node, because sending the 40 MB log entry under TSan can take longer than the election timeout.
+        self.leader = self.enterContext(Cluster(1, ONE_LEADER)).wait_leader()
+        self.ours = self.enterContext(self.leader.connect())
+        self.assertEqual(self.ours.call("CONFIG", "SET", "maxmemory", "1mb"), "OK")
         self.following_reader()
         # The recorder copies the key twice for each write, which would add up to more than the headroom.
         script = "for i = 1, 4000 do redis.call('hincrby', KEYS[1], 'f', 1) end return 1"
