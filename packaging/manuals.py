@@ -105,6 +105,7 @@ def command_helps(cli, overview):
 def split_flags(helps):
     """Returns the help for the flags that most commands have, and for the remaining flags of each command."""
     entries = {name: re.findall(r"^  --.*\n(?:      .*\n)+", text, re.MULTILINE) for name, text in helps.items()}
+    # The order comes from a command that overrides none of these flags.
     common = [entry for entry in entries["transfer"] if sum(entry in each for each in entries.values()) > len(helps) / 2]
     return "".join(common), {name: "".join(entry for entry in each if entry not in common) for name, each in entries.items()}
 
