@@ -148,7 +148,10 @@ void Election::yield_to_candidate(NodeId candidate, LogEnd candidate_log) {
   const bool outranked = candidate_log > core_.log.end() || candidate < core_.self();
   if (core_.role != Role::kPreCandidate || !outranked) return;
   core_.role = candidacy_ ? Role::kCandidate : Role::kFollower;
-  set_timer();
+  // The candidate asks for votes only after a sync, and a new pre-vote before then could still
+  // succeed. This node waits that long once per term, because the candidate may be unable to win.
+  const bool first = std::exchange(withdrawn_term_, core_.term()) != core_.term();
+  set_timer(first ? core_.synced_reply_timeout_us() : core_.options.election_timeout_us);
 }
 
 // --- campaigning -------------------------------------------------------------------------------

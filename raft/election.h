@@ -19,12 +19,12 @@
 // in case no early pre-vote succeeds.
 //
 // An election takes two consecutive syncs, the candidate's and the voter's, and either may be
-// longer than the election timeout. Three rules let such an election finish:
+// longer than the election timeout. Four rules let such an election finish:
 //  - While a node syncs its vote, it starts no pre-vote. It answers none until the time for two
-//  more
-//    syncs has passed. A new term therefore begins only when the voting is over.
+//    more syncs has passed. A new term therefore begins only when the voting is over.
 //  - The timer restarts when the vote is durable, extended by the time that the sync took.
 //  - A candidate that times out and starts a pre-vote still counts the votes of its current term.
+//  - A node that withdraws its pre-vote for another candidate allows time for one more sync.
 #pragma once
 
 #include <algorithm>
@@ -112,7 +112,8 @@ class Election {
   Votes pre_votes_;
   std::optional<Candidacy> candidacy_;
   MonotonicUs vote_durable_at_ = 0;
-  bool has_deferred_ = false;  // fitter nodes have had their chance since the last leader
+  bool has_deferred_ = false;           // fitter nodes have had their chance since the last leader
+  std::optional<Term> withdrawn_term_;  // the last term in which this node withdrew a pre-vote
   MonotonicUs last_contact_ = 0;
   MonotonicUs promised_until_;  // the leader's lease ends before this
   MonotonicUs deadline_ = 0;

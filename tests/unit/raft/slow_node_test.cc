@@ -2,6 +2,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <set>
+
 #include "tests/unit/raft/cluster.h"
 
 namespace raftkv::raft::test {
@@ -16,6 +18,17 @@ Host syncing_candidate() {
   host.advance_to_deadline();
   host.hears(1, 1, VoteReply{.pre = true, .granted = true});
   host.take_sent();
+  return host;
+}
+
+// The same node after a slow sync, when its campaign has timed out.
+Host slow_pre_candidate() {
+  Host host = syncing_candidate();
+  host.advance(kSlowSync);
+  host.sync();
+  host.advance(2 * (kTimeout + kSlowSync));
+  host.take_sent();
+  EXPECT_EQ(host->role(), Role::kPreCandidate);
   return host;
 }
 
@@ -47,6 +60,28 @@ TEST(SlowNode, OfTwoCrossingPreVotesOneIsWithdrawn) {
   EXPECT_EQ(host->role(), Role::kPreCandidate);
   host.hears(1, 1, VoteRequest{.pre = true});
   EXPECT_EQ(host->role(), Role::kFollower);
+}
+
+TEST(SlowNode, AWithdrawnPreVoteIsNotRepeatedWhileTheRivalSyncsItsVote) {
+  Host host = slow_pre_candidate();
+  host.hears(1, 2, VoteRequest{.pre = true});
+  ASSERT_EQ(host->role(), Role::kCandidate);
+  EXPECT_GE(host->next_deadline(), host.now() + kTimeout + kSlowSync);
+}
+
+// Node 1 receives nothing, so it repeats its pre-vote forever. The replies of node 3 are late.
+TEST(SlowNode, ARivalThatCannotWinDoesNotPreventAnElection) {
+  constexpr int kStepsPerTimeout = 10;
+  constexpr int kRoundTripSteps = 25;
+  Host host = slow_pre_candidate();
+  std::set<int> grant_steps;
+  for (int step = 0; step < 100 * kStepsPerTimeout && host->term() == 1; ++step) {
+    if (!host.take<VoteRequest>(3).empty()) grant_steps.insert(step + kRoundTripSteps);
+    if (step % (2 * kStepsPerTimeout) == 0) host.hears(1, 2, VoteRequest{.pre = true});
+    if (grant_steps.contains(step)) host.hears(3, 2, VoteReply{.pre = true, .granted = true});
+    host.advance(kTimeout / kStepsPerTimeout);
+  }
+  EXPECT_EQ(host->term(), 2U);
 }
 
 TEST(SlowNode, ATransferWaitsForTheSyncsOfItsTarget) {
