@@ -64,9 +64,16 @@ TEST(SlowNode, OfTwoCrossingPreVotesOneIsWithdrawn) {
 
 TEST(SlowNode, AWithdrawnPreVoteIsNotRepeatedWhileTheRivalSyncsItsVote) {
   Host host = slow_pre_candidate();
-  host.hears(1, 2, VoteRequest{.pre = true});
-  ASSERT_EQ(host->role(), Role::kCandidate);
-  EXPECT_GE(host->next_deadline(), host.now() + kTimeout + kSlowSync);
+  for (const Term next : {2U, 3U}) {
+    host.hears(1, next, VoteRequest{.pre = true});
+    ASSERT_NE(host->role(), Role::kPreCandidate);
+    EXPECT_GE(host->next_deadline(), host.now() + kTimeout + kSlowSync) << "before term " << next;
+    host.hears(3, next, VoteRequest{});
+    host.advance(kSlowSync);
+    host.sync();
+    host.advance(2 * (kTimeout + kSlowSync));
+    ASSERT_EQ(host->role(), Role::kPreCandidate);
+  }
 }
 
 // Node 1 receives nothing, so it repeats its pre-vote forever. The replies of node 3 are late.
