@@ -137,7 +137,8 @@ TEST(LostFiles, ALogOfManyTableFilesCanBeReadAfterItsDirectoryWasDeleted) {
   EXPECT_FALSE(store->files_lost()) << "RocksDB's own deletions do not count";
 
   std::filesystem::rename(dir / "log", dir / "deleted");
-  std::filesystem::remove_all(dir / "deleted");
+  // An unlink() that RocksDB began before the rename may still finish, and make remove_all() fail.
+  for (const std::string& path : paths_with(dir / "deleted", "")) std::filesystem::remove(path);
   store->check_files();
   EXPECT_TRUE(store->files_lost());
   EXPECT_EQ(read(*store, 1, last).size(), last);
