@@ -24,7 +24,8 @@
 //    more syncs has passed. A new term therefore begins only when the voting is over.
 //  - The timer restarts when the vote is durable, extended by the time that the sync took.
 //  - A candidate that times out and starts a pre-vote still counts the votes of its current term.
-//  - A node that withdraws its pre-vote for another candidate allows time for one more sync.
+//  - A node that withdraws its pre-vote for another candidate allows time for one more sync, once
+//    per term.
 #pragma once
 
 #include <algorithm>

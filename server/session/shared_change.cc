@@ -12,13 +12,19 @@
 namespace raftkv::server {
 namespace {
 
-constexpr uint64_t kSharedChangeTimeoutUs = 2'000'000;
+// The leader holds a change for this long. Whatever its settings, the sender waits no less.
+constexpr uint64_t kHeldChangeTimeoutUs = 2'000'000;
 constexpr uint64_t kSharedChangeRetryUs = 50'000;
 // After this long, a ticket or the request for one counts as lost.
 constexpr uint64_t kTicketRoundTripMaxUs = 500'000;
 constexpr size_t kForwardedChangesMax = 256;
 // No client is charged for a forwarded change. One of any size is accepted below this limit.
 constexpr size_t kForwardedBytesMax = size_t{16} << 20;
+
+// A long election timeout indicates slow disks or links, which also delay every step of a change.
+uint64_t change_timeout_us(const Replica& replica) {
+  return std::max(kHeldChangeTimeoutUs, 2 * replica.options().raft.election_timeout_us);
+}
 
 std::string error_of(const SharedChanges::Reply& reply) {
   return reply.bytes.substr(1, reply.bytes.find('\r') - 1);
@@ -39,7 +45,7 @@ SharedChange::SharedChange(Replica& replica, const ClientState& client, Args arg
       client_(client),
       password_required_(replica.access().password_required()),
       args_(args.begin(), args.end()),
-      timeout_us_(replica.monotonic_us() + kSharedChangeTimeoutUs),
+      timeout_us_(replica.monotonic_us() + change_timeout_us(replica)),
       retry_us_(timeout_us_) {}
 
 // Shard 1 gets only the name of the user, so it can't tell whether the password was revoked.
@@ -119,7 +125,7 @@ ForwardedWrite::ForwardedWrite(Replica& replica, const ClientState& client, Args
       id_(changes_.forward_to_leader(client, replica.access().password_required(), args)),
       term_(replica.consensus().term()),
       // The leader gives up first, unless the command has begun.
-      timeout_us_(replica.monotonic_us() + 2 * kSharedChangeTimeoutUs) {}
+      timeout_us_(replica.monotonic_us() + 2 * change_timeout_us(replica)) {}
 
 bool ForwardedWrite::over(Replica& replica) {
   const SharedChanges::Reply* reply = changes_.reply_to(id_);
@@ -228,7 +234,7 @@ bool ForwardedChanges::advance(Change& change) {
   RequestSink& session = *change.session;
   // Another leader may have executed later changes, or the client has given up.
   const bool outdated = replica_.consensus().leading_term() != change.request.ticket.term ||
-                        waited_us >= kSharedChangeTimeoutUs;
+                        waited_us >= kHeldChangeTimeoutUs;
   // FUNCTION LOAD may pause after it has begun. Then only its session knows the outcome.
   if (outdated && !change.shared_version && session.state().commands == 0) {
     replica_.shared_changes().answer(

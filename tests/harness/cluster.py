@@ -505,10 +505,7 @@ class Cluster:
                 reply = self.wait_leader(seconds).call(*args)
             except ConnectionRefusedError:
                 reply = ErrorReply("CLUSTERDOWN refused")
-            # The other shards have two seconds to confirm a change, which a busy machine can exceed.
-            if args[:2] == ("ACL", "SETUSER") and str(reply).startswith("UNKNOWN the change was committed") and time.monotonic() <= end:
-                args = args[:3]  # without rules, the command only waits for the confirmation
-            elif not (isinstance(reply, ErrorReply) and reply.definite) or time.monotonic() > end:
+            if not (isinstance(reply, ErrorReply) and reply.definite) or time.monotonic() > end:
                 return reply
             time.sleep(0.02)
 

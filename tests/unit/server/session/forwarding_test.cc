@@ -63,6 +63,22 @@ TEST_P(Forwarding, TheWriteOfARevokedLoginIsNotForwarded) {
 
 INSTANTIATE_TEST_SUITE_P(All, Forwarding, testing::Values("SCRIPT FLUSH", "SCRIPT LOAD --"));
 
+TEST(ForwardedWrite, WaitsForFourElectionTimeouts) {
+  server::ReplicaOptions options;
+  options.raft.election_timeout_us = 3'000'000;
+  Follower follower(options);
+  Client client(follower.node);
+  ASSERT_FALSE(client.send("SCRIPT FLUSH"));
+  follower.node.settle();  // confirms the login
+  for (int second = 0; second < 12; ++second) {
+    ASSERT_FALSE(client.send("SCRIPT FLUSH")) << "after " << second << " s";
+    follower.node.follow_entry(follower.state().log_time_us());  // prevents an election
+    run_for_ms(follower.node, 1000);
+  }
+  ASSERT_TRUE(client.send("SCRIPT FLUSH"));
+  EXPECT_THAT(client.take(), testing::StartsWith("-UNKNOWN the leader did not respond"));
+}
+
 TEST(ForwardedChanges, TheLeaderLimitsTheirBytes) {
   OneNode leader{{}, 3};
   Follower follower;

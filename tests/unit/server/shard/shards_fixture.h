@@ -54,11 +54,13 @@ inline std::string digits(const std::string& reply) {
 }
 
 struct Shard {
-  Shard(uint32_t its_number, uint64_t maxmemory)
-      : number(its_number), node(options_of(its_number, maxmemory), 3) {}
+  Shard(uint32_t its_number, uint64_t maxmemory, const raft::Options& raft = {})
+      : number(its_number), node(options_of(its_number, maxmemory, raft), 3) {}
 
-  static server::ReplicaOptions options_of(uint32_t shard, uint64_t maxmemory = 0) {
+  static server::ReplicaOptions options_of(uint32_t shard, uint64_t maxmemory = 0,
+                                           const raft::Options& raft = {}) {
     server::ReplicaOptions options;
+    options.raft = raft;
     options.shard = shard;
     options.snapshots.shard_id = fmt::format("cluster-{}", shard);
     options.abandoned_import_us = kAbandonedMs * uint64_t{1000};
@@ -90,7 +92,8 @@ struct Shard {
 
 class Clusters : public testing::Test {
  protected:
-  explicit Clusters(uint64_t maxmemory = 0) : s(1, maxmemory), t(2, maxmemory), u(3, maxmemory) {}
+  explicit Clusters(uint64_t maxmemory = 0, const raft::Options& raft = {})
+      : s(1, maxmemory, raft), t(2, maxmemory, raft), u(3, maxmemory, raft) {}
 
   Topology topology(const std::string& cluster_id = "one") {
     Topology all{.cluster_id = cluster_id};

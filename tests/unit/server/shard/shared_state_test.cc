@@ -92,6 +92,28 @@ TEST_F(SharedState, AShardThatMissesChangesIsNamedAndCatchesUpFromAnyOther) {
   EXPECT_EQ(ask(alice, "DBSIZE"), "");
 }
 
+class SlowShards : public Shards {
+ protected:
+  SlowShards() : Shards(0, options()) {}
+
+  static raft::Options options() {
+    raft::Options options;
+    options.election_timeout_us = 3'000'000;
+    return options;
+  }
+};
+
+TEST_F(SlowShards, AChangeWaitsForTwoElectionTimeouts) {
+  const Words change = split("ACL SETUSER alice");
+  isolate(u);
+  ASSERT_FALSE(send(t.client, change));
+  run_ms(5900);
+  ASSERT_FALSE(send(t.client, change));
+  run_ms(200);
+  ASSERT_TRUE(send(t.client, change));
+  EXPECT_THAT(t.client.take(), StartsWith("-UNKNOWN the change was committed, but shard 3"));
+}
+
 TEST_F(SharedState, AChangeThatIsNotCommittedDoesNotLeaveShard1) {
   s.node.stop_followers_disks();
   const Words change = split("ACL SETUSER alice");
