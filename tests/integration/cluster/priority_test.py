@@ -2,7 +2,7 @@
 
 import unittest
 
-from tests.harness.cluster import HOST, Cluster, until
+from tests.harness.cluster import HOST, TIME_FACTOR, Cluster, until
 from tests.harness.load import Load, check_writes
 from tests.harness.wire import Connection
 
@@ -16,7 +16,8 @@ class Priority(unittest.TestCase):
                 self.assertNotIn(b"leader_priority", proxied.call("CONFIG", "GET", "*"))
 
     def test_the_preferred_node_takes_over_and_no_write_is_lost(self):
-        with Cluster(3, ["--election_timeout_ms=200"]) as cluster:
+        # The transfer starts after 25 election timeouts.
+        with Cluster(3, [f"--election_timeout_ms={round(200 * TIME_FACTOR)}"]) as cluster:
             preferred = cluster.followers()[0]
             self.assertEqual(preferred.call("CONFIG", "GET", "leader_priority"), [b"leader_priority", b"50"])
             with Load(cluster) as load:
