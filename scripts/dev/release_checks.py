@@ -111,7 +111,12 @@ def all_checks():
     yield Check("asan", GATE, "scripts/test.sh --quick --ci --asan", for_tests)
     yield Check("asan-timing", "threads", "scripts/test.sh --timing --asan", for_tests)
     yield Check("tsan", GATE, "scripts/test.sh --quick --tsan", for_tests)
-    yield Check("tsan-ci", "threads", "scripts/test.sh --ci --tsan", for_tests)
+    # This tier takes two hours under TSan. It is split so that fixing one case does not require repeating all of it.
+    folders = sorted({file.parent.name for file in ROOT.glob("tests/integration/*/*_test.py")})
+    the_rest = " ".join(f"--deselect=integration/{folder}/" for folder in folders)
+    yield Check("tsan-ci", "threads", f"scripts/test.sh --ci --tsan -- {the_rest}", for_tests)
+    for folder in folders:
+        yield Check(f"tsan-ci-{folder}", "threads", f"scripts/test.sh --ci --tsan integration/{folder}/", for_tests)
     yield Check("tsan-timing", "threads", "scripts/test.sh --timing --tsan", for_tests)
     yield Check("nounity", "product", "scripts/build.sh nounity")
     yield Check("tidy", "product", "scripts/dev/tidy.sh")
